@@ -61,7 +61,8 @@ class FactKind(StrEnum):
     being sent. With `account_settled`, VAT was corrected, or the unpaid charges for a cancelled event were
     removed. With `test_payment`, money that was paid with a test key was taken out of the books. With
     `private`, only metadata or the form version changed. With `consent_withdrawn`, a person unsubscribed
-    from news, or withdrew the same consent in another order."""
+    from news, or withdrew the same consent in another order. With `ticket_ended`, a ticket has lost its later
+    days and their share of the price."""
     TICKET_CHECKED_IN = "seat.checked_in"
     """A ticket was checked in."""
     TICKET_CHECK_IN_UNDONE = "seat.check_in_undone"
@@ -246,6 +247,9 @@ The payer is notified, because their bank details may be needed.
 
 DAY_REFUND: Final = "day_refund"
 """The reason of a change that lowered prices for a cancelled day. Its notice is the one about that day."""
+
+TICKET_ENDED: Final = "ticket_ended"
+"""The reason of a change by which the organizer ended a ticket before its last day."""
 
 MONEY_KEPT: Final = "money_kept"
 """The reason of a change by which the organizer decided to keep money that was to go back."""

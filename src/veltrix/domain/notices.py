@@ -64,6 +64,7 @@ from veltrix.domain.facts import (
     TEST_PAYMENT,
     TICKET_ADDED,
     TICKET_CLAIMED,
+    TICKET_ENDED,
     TRANSFER_OVERDUE,
     VISIT_USED,
     VISITS_CORRECTED,
@@ -335,11 +336,17 @@ def _affected_holders(fact: Fact, registration: Registration) -> list[Addressee]
     """Return the holders to notify, omitting the current holder if only other payers' money is affected."""
     if fact.reason == DAY_REFUND:
         return all_addressees(registration, NoticeKind.DAY_CANCELLED)
+    if fact.reason == TICKET_ENDED:
+        kind = NoticeKind.TICKET_ENDED
+        attendees = (
+            _attendee(kind, registration, ticket) for ticket in registration.guests() if fact.is_about(ticket)
+        )
+        return _deduplicate([_contact(kind, registration), *(each for each in attendees if each.key_id)])
     account = registration.account
     if account is not UNSET and any(payment.payer != account.order for payment in account.payments):
         if fact.reason in _NOTICE_BY_REASON and _NOTICE_BY_REASON[fact.reason].spec.for_payer:
-            kind = _kinds_by_payer(fact, registration, account).get(account.order)
-            return [] if kind is None else [_contact(kind, registration)]
+            own_kind = _kinds_by_payer(fact, registration, account).get(account.order)
+            return [] if own_kind is None else [_contact(own_kind, registration)]
         if _is_others_payment(fact, account):
             return []
     return _holders(fact, registration)

@@ -152,9 +152,9 @@ def extended_pass(spec: EventSpec, registration: Registration, at_ms: int) -> Pa
 def service_time(spec: EventSpec, registration: Registration, *, from_joining: bool) -> tuple[str, str]:
     """Return the start and end of an invoice's period of service, in local time.
 
-    The period is the event, the days that remained for a late joiner, or the validity of a pass. With
-    `from_joining`, the remaining days count from when the tickets got their seats. Older rules versions pass
-    False, and count from the purchase.
+    The period is the event, the days of somebody who joined late or left early, or the validity of a pass.
+    With `from_joining`, the remaining days count from when the tickets got their seats. Older rules versions
+    pass False, and count from the purchase.
     """
     if not pass_terms_of(spec, registration):
         # With prorated prices, the buyer pays only for the days that remained.
@@ -165,7 +165,10 @@ def service_time(spec: EventSpec, registration: Registration, *, from_joining: b
         ]
         joined_ms = min(join_times_ms, default=ordered_ms)
         remaining_days = spec.coming_days(joined_ms) if spec.prorated else ()
-        return (remaining_days[0] if remaining_days else spec).starts_local, spec.ends_local
+        tickets = registration.tickets()
+        kept_days = [day for day in spec.scheduled_days() if any(ticket.keeps(day) for ticket in tickets)]
+        last = kept_days[-1] if kept_days and registration.ends_early() else spec
+        return (remaining_days[0] if remaining_days else spec).starts_local, last.ends_local
     first_and_last_ms = (_pass_purchase_ms(registration), valid_until_ms(spec, registration) - 1)
     first, last = (_local_date(at_ms, spec.time_zone).isoformat() for at_ms in first_and_last_ms)
     return first, last

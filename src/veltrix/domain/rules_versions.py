@@ -30,6 +30,7 @@ from veltrix.domain.commands import (
     Command,
     ConfirmPublication,
     CreateEvent,
+    EndTicket,
     ErasePerson,
     FixRound,
     FollowEvent,
@@ -107,6 +108,7 @@ class Since:
     LIST_COLUMNS: Final = 15  # a printed list can have several answers
     PRESENTATIONS: Final = 15  # every process limits who gets the join link and keeps presentation images
     MEMBERSHIPS: Final = 16  # membership lists, and ticket types that require one
+    CERTIFICATES: Final = 16  # a print design can release certificates and require a number of days
     NAME_EXPIRY: Final = 16
     CONSENT_WORDINGS: Final = 16  # every process asks each wording of a question in a booking
     REFERRALS: Final = 16  # an order has a referral, and keeps its date of sale
@@ -119,6 +121,7 @@ NEW_COMMANDS: Final[dict[type[Command], int]] = {
     ConfirmPublication: 12,
     RecordDispute: Since.DISPUTES,
     RestoreVat: Since.STORED_VAT,
+    EndTicket: 16,
 }
 """The first version of each command that the base version lacks."""
 
@@ -245,6 +248,7 @@ class Fix(Enum):
     PASSES_OUTLAST_BREAKS = 15, "sales of passes that resume with new dates"
     VAT_KEEPS_SPLIT = 15, "VAT corrections that keep the split of earlier sales"
     CANCELLED_EVENT_MONEY_KEPT = 16, "keeping the money of a cancelled event"
+    ATTENDANCE_BEFORE_PAUSE = 16, "entering attendance for the days before a course's pause"
     TRANSFER_KEEPS_SALE_DATE = 16, "transferred tickets that keep their date of sale"
     LATE_WITHDRAWALS = 16, "withdrawing a consent after its event was cancelled"
 

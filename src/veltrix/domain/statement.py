@@ -35,11 +35,12 @@ from veltrix.domain.accounts.account import (
     TicketCharge,
 )
 from veltrix.domain.commands import ReturnMoney, Withdraw
-from veltrix.domain.events.event import Event, EventStatus, TicketType
+from veltrix.domain.events.event import Day, Event, EventStatus, TicketType
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.allocation import is_undecided, settle
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.day_refunds import apply_missed_reductions, pending_days
+from veltrix.domain.money.early_end import end_early
 from veltrix.domain.money.fees import apply_return
 from veltrix.domain.money.orders import refund_recipient
 from veltrix.domain.money.repricing import reprice_ticket, share_quantity_discount
@@ -540,6 +541,14 @@ def if_moved(
     after.items = tickets_with(after, moved)
     if as_checkout:
         share_quantity_discount(event, after)
+    settle(event, after)
+    return after
+
+
+def if_ended(event: Event, registration: Registration, number: int, from_day: Day) -> Registration:
+    """Return the registration as it would be if the organizer ended a ticket from this day on."""
+    after = _settled_copy(event, _with_day_refunds(event, registration))
+    end_early(event.spec, after, after.item(number), from_day)
     settle(event, after)
     return after
 

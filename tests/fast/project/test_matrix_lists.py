@@ -68,7 +68,7 @@ OTHER_COMMANDS = {
     "keep an order's places": "ConfirmHold ExtendHold CorrectHold ChangeSeats CheckIn Remind FollowEvent",
     "count a pass's visits": "ReturnVisit CorrectPass",
     "concern payments": "ReversePayment SettleAccount QuestionPayment OpenPayment ClosePayment IssueInvoice",
-    "concern refunds": "RefundDay BeginRefund EndRefund RecordDispute",
+    "concern refunds": "RefundDay EndTicket BeginRefund EndRefund RecordDispute",
     "concern personal data": "ChangeAnswers ErasePerson RemoveAttendee AttributeKey",
     "concern the log": "AdoptRules CorrectTime MarkRestored",
 }

@@ -94,6 +94,8 @@ async def days(walk):
     await walk.register("Ada", payment="transfer")
     await walk.read("getDayImpact", "listAttendance", "getCancellationImpact", day="day-2")
     await walk("moveDay", other={"starts_at": "2031-10-13T19:00", "ends_at": "2031-10-13T22:00"}, day="day-2")
+    await walk.platform.organizer.post(f"/v1/registrations/{walk.params['ref']}/confirm", json={})
+    await walk("endTicket", other={"seat": 1, "from_day": "day-3"})
     await walk("cancelDay", other={"refund": False})
     walk.params["event"] = await walk.platform.open_event(**MUSEUM)
     await walk.platform.register(walk.params["event"], slot_order_body("Ada", "entry/1", "roof/1"))
@@ -502,6 +504,10 @@ async def documents_and_payouts(walk):
     ticket = (await fetch_registration(platform, link))["seats"][0]["ticket"]
     await walk.read("printBadge", query={"ticket": ticket})
     await walk.read("printCertificates", query={"checked_in": "false"})
+    event_path = f"/v1/events/{walk.params['event']}"
+    await platform.organizer.post(f"{event_path}/check-ins", json={"ticket": ticket, "scan_id": "certified"})
+    await platform.organizer.put(f"{event_path}/print-design", json={"certificates": {"released": True}})
+    await walk.read("getCertificates")
     await walk.read("printBadges", "printAttendanceList", "printAnswers", "previewPrint", "downloadReport")
     await walk.read("getQrCode", "exportRegistrations", "getSalesReport", "downloadSalesReport")
 

@@ -10,7 +10,7 @@ _CANCELLING_STEPS = ("cancel", "cancel_order", "return_ticket", "cancel_parking"
 _SPARE_USED_TICKETS = (*_CANCELLING_STEPS, "refund_at_door", "refund_unused", "claim_refund")
 _SPARE_DONATIONS = (
     *("cancel_order", "return_ticket", "refund_at_door", "refund_unused", "refund_percent", "change_ticket"),
-    *("cancel_day", "refund_day", "cancel_course", "cancel_slot"),
+    *("cancel_day", "refund_day", "cancel_course", "cancel_slot", "end_ticket"),
 )
 """The steps in which nobody chooses to refund a donation."""
 _RETAINED = ("price", "fee", "undecided")

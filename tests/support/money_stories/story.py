@@ -18,6 +18,7 @@ from random import Random
 from tests.support.money_stories import (
     admission_steps,
     box_office_steps,
+    course_steps,
     gala_steps,
     laws,
     money_steps,
@@ -172,6 +173,16 @@ GALA_WEIGHTS: dict[Action, float] = {
 GALA_OPENING = (ticket_steps.order, money_steps.pay_online, gala_steps.pay_in_full, gala_steps.check_in)
 FIRST_GALA_SEED = 2000
 """From this seed on, all stories that sell no pass have group tickets, donations and check-ins."""
+LEAVER_WEIGHTS: dict[Action, float] = {
+    course_steps.end_ticket: 40,
+    money_steps.pay_online: 40,
+    gala_steps.pay_in_full: 10,
+    money_steps.ask_for_invoice: 8,
+    previews.cancel_course: 3,
+}
+LEAVER_OPENING = (money_steps.pay_online, gala_steps.pay_in_full, course_steps.end_ticket)
+LEAVER_SEEDS = range(9001, sys.maxsize, 12)
+"""These stories are about a course, some of whose tickets end early."""
 THEMES = {
     "holders": ("transfer", "rebook", "buy_parking", "cancel_parking", "ask_for_invoice"),
     "refunds": ("pay_online", "cancel", "fail_refund", "handle_failed_refund", "rebook", "decide"),
@@ -196,6 +207,7 @@ ACTIONS = {
         *BOX_OFFICE_WEIGHTS,
         *VENUE_WEIGHTS,
         *GALA_WEIGHTS,
+        *LEAVER_WEIGHTS,
         ticket_steps.move_in,
         LAST_STEP,
     )
@@ -243,7 +255,7 @@ def _setup_without_venue(seed: int) -> Setup:
     random = Random(f"setup {seed}")
     kind, terms = random.choice(KINDS), random.choice(["100 % refund", "50 % refund", *REFUND_PERCENT])
     starts_soon = random.random() < (0.5 if kind == "pass" else 0.1)
-    if seed % DAYS_EVERY == 0:
+    if seed % DAYS_EVERY == 0 or seed in LEAVER_SEEDS:
         return Setup("event", terms, 120, 45, has_days=True)
     if seed >= FIRST_ADMISSION_SEED and seed % 11 in (1, 4, 6):
         admission = random.choice(ADMISSIONS)
@@ -310,6 +322,7 @@ def random_steps(random: Random, story: Story) -> Iterator[tuple[Action, Chooser
         BOX_OFFICE_WEIGHTS if story.seed in BOX_OFFICE_SEEDS or "box office" in story.setup.venue else {}
     )
     weights |= VENUE_WEIGHTS if story.setup.venue else {}
+    weights |= LEAVER_WEIGHTS if story.seed in LEAVER_SEEDS else {}
     if story.setup.is_gala:
         weights |= GALA_WEIGHTS
         for action in GALA_OPENING:
@@ -320,6 +333,8 @@ def random_steps(random: Random, story: Story) -> Iterator[tuple[Action, Chooser
     yield venue_steps.order_with_limited_code, Chooser(random)
     yield admission_steps.order_party if story.setup.admission else ticket_steps.order, Chooser(random)
     for action in (money_steps.ask_for_invoice, money_steps.pay_online) * (story.seed in INVOICE_SEEDS):
+        yield action, Chooser(random)
+    for action in LEAVER_OPENING * (story.seed in LEAVER_SEEDS):
         yield action, Chooser(random)
     for action in random.choices(list(weights), list(weights.values()), k=STEP_ATTEMPTS_MAX):
         if len(story.steps) < length:

@@ -48,6 +48,7 @@ SKIPPED_OPERATIONS = {
     "need a payment of an earlier release": "markTestPayment",
     "take effect only after weeks": "setNameExpiry countExpiredNames",
     "mail a member's code, and store nothing": "sendMembershipCode",
+    "are played by the money stories": "endTicket",
     "stop work": "stopJob stopMessage",
     "configure later mails": (
         "saveTemplate removeTemplate suppress unsuppress reportBounce changePreferences liftMailLimit "

@@ -185,6 +185,7 @@ BODIES: dict[str, Command] = {
     "verify_entry": commands.VerifyEntry(REGISTRATION, ANN, "3b" * 16),
     "close_draw": commands.CloseDraw(),
     "fix_round": commands.FixRound(35_732_211),
+    "end_ticket": commands.EndTicket(REGISTRATION, ticket_number=1, from_day="day-2"),
     "change_spots": commands.ChangeSeats(REGISTRATION, ticket_numbers=(1,), seats=("Stalls/C/1",)),
     "confirm_publication": commands.ConfirmPublication(),
     "give_up_beacon": commands.GiveUpBeacon(),

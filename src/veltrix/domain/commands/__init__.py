@@ -149,6 +149,14 @@ class RefundDay(Struct, frozen=True):
     day: str
 
 
+class EndTicket(Struct, frozen=True):
+    """Take the day `from_day` and all later days, with their share of the price, off a ticket."""
+
+    registration: str
+    ticket_number: int = field(name="seat")
+    from_day: str
+
+
 class ChosenAddOn(Struct, frozen=True):
     """An add-on for the ticket at index `ticket_number` of `Register.ticket_types`."""
 
@@ -639,6 +647,7 @@ Command = (
     | ReversePayment | RecordRefund | BeginRefund | EndRefund | SettleAccount | LeaveOccurrence
     | JoinOccurrence | MarkRestored | MoveDay | CancelDay | RefundDay | VerifyEntry | CloseDraw | GiveUpBeacon
     | RevealDraw | RecordDispute | FixRound | ConfirmPublication | ChangeSeats | FollowEvent | RestoreVat
+    | EndTicket
 )  # fmt: skip
 
 # Names in records, metrics and logs. Add new ones, but never change existing ones.
@@ -704,6 +713,7 @@ KINDS: dict[str, type[Command]] = {
     "change_spots": ChangeSeats,
     "follow_event": FollowEvent,
     "restore_vat": RestoreVat,
+    "end_ticket": EndTicket,
 }
 KIND_OF: dict[type[Command], str] = {command: kind for kind, command in KINDS.items()}
 

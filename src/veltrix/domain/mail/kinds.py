@@ -188,6 +188,7 @@ class NoticeKind(StrEnum):
             _TICKETS_LAYOUT, fact=FactKind.REGISTRATION_TICKET_CANCELLED, is_receipt=True, about_addon=True
         ),
     )
+    TICKET_ENDED = "ticket_ended", MailSpec(_TICKETS_LAYOUT, reason=facts.TICKET_ENDED)
     EXPIRED = (
         "expired",
         MailSpec(

@@ -157,7 +157,7 @@ def bought_days(spec: EventSpec, registration: Registration, ticket: Ticket) -> 
     if ticket.donation:
         return []
     days = []
-    for day in spec.days:
+    for day in filter(ticket.keeps, spec.days):
         was_on_sale = keys is UNSET or day.key in keys
         is_covered = was_on_sale and spec.day_admits(day.key, (ticket.ticket_type,))
         if is_covered and not _is_exempt_from_refund(spec, ticket, day):

@@ -71,14 +71,17 @@ def _unsettled_minor(event: Event, registration: Registration, ticket: Ticket) -
 
 
 def _refunded_days_minor(spec: EventSpec, registration: Registration, ticket: Ticket) -> int:
-    """Return the price share of a multi-day event's days that were cancelled with a refund, or 0.
+    """Return the price share of the days that were cancelled with a refund or lost by ending early, or 0.
 
-    A day counts only if the ticket was bought before its refund was granted. One of four days gives a
-    quarter.
+    A cancelled day counts only if the ticket was bought before its refund was granted. One of four days gives
+    a quarter.
     """
-    days = [] if ticket.addon else bought_days(spec, registration, ticket)
-    refunds = [day.refund for day in days if day.refund]
-    refunded_day_count = sum(1 for refund in refunds if bought_ms(registration) <= refund.before_ms)
+    days = [] if ticket.addon else bought_days(spec, registration, replace(ticket, kept_days=UNSET))
+    refunded_day_count = sum(
+        1
+        for day in days
+        if not ticket.keeps(day) or (day.refund and bought_ms(registration) <= day.refund.before_ms)
+    )
     if not refunded_day_count:
         return 0
     return part_minor(ticket.covered_minor, refunded_day_count, len(days), ticket.currency)

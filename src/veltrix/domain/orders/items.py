@@ -133,6 +133,8 @@ class Ticket(Struct):
     """The ticket's own refund terms, in addition to those of its order."""
     smallest_group: int | UnsetType = UNSET
     """The minimum group size of the ticket's private slot at the time of booking (since rules 15)."""
+    kept_days: tuple[str, ...] | UnsetType = UNSET
+    """The keys of the days that it still has, if the organizer ended it early (since rules 16)."""
 
     @property
     def admits(self) -> bool:
@@ -168,6 +170,10 @@ class Ticket(Struct):
     @property
     def fee_minor(self) -> int:
         return (self.kept_minor or 0) + (self.downgrade_fee_minor or 0)
+
+    def keeps(self, day: Day) -> bool:
+        """Whether the day is not among those that the ticket has lost by ending early."""
+        return self.kept_days is UNSET or day.key in self.kept_days
 
     def is_checked_in(self, day: Day | None) -> bool:
         """Whether the ticket was checked in on this day, or at all if `day` is None."""
@@ -340,6 +346,10 @@ class OrderItems:
             and not item.donation
             and (item.number == ticket if item.addon is UNSET else item.addon.ticket == ticket)
         ]
+
+    def ends_early(self) -> bool:
+        """Whether the organizer has ended one of its tickets before the last day."""
+        return any(ticket.kept_days for ticket in self.items)
 
     def checked_in(self) -> bool:
         """Whether somebody was checked in with one of its tickets."""

@@ -166,7 +166,7 @@ class Payment(Struct, frozen=True):
     refunded_days: tuple[str, ...] | UnsetType = UNSET
     """The keys of the cancelled days whose share was taken off the prices, in that order."""
     announced_minor: int | UnsetType = UNSET
-    """The online refund that the mails about `refunded_days` announced, so no further mail is needed."""
+    """The online refund that mails about lower prices announced, so no further mail is needed."""
     bought_days: tuple[str, ...] | UnsetType = UNSET
     """The event's days that were still to come at the purchase. The price is divided among these days."""
     suspicious: bool | UnsetType = UNSET

@@ -194,6 +194,8 @@ def _move_ticket(
     is_used_slot = context.has(Fix.UNIFORM_RETURNS) and is_attended(context.event.spec, registration, item)
     if context.by_registrant and (item.checked_in_ms is not None or is_used_slot):
         return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot be moved")
+    if item.kept_days:  # the new type's price would be that of all days
+        return refused(Refusal.UNKNOWN_TICKET, f"seat {number} ends early, and so keeps its category")
     admission_ticket = item if item.addon is UNSET else active_ticket(registration, item.addon.ticket)
     assert admission_ticket is not None, "add-ons are cancelled with their ticket"
     access_code = ticket_code(context, registration, admission_ticket)

@@ -38,7 +38,9 @@ def check_in(context: Context, body: CheckIn) -> StepResult:
     revalidated_ms = context.event.moves.revalidated_ms
     if at_ms == context.now_ms:  # a scan after a rescheduling counts, even in the same millisecond
         at_ms = max(at_ms, revalidated_ms)
-    if 0 <= at_ms < revalidated_ms:  # an old scan, uploaded late: record it, but leave the ticket unused
+    is_for_held_day = any(day.key == body.list_key for day in context.event.spec.held_days())
+    if 0 <= at_ms < revalidated_ms and not (is_for_held_day and context.has(Fix.ATTENDANCE_BEFORE_PAUSE)):
+        # An old scan, uploaded late: record it, but leave the ticket unused.
         return _record_scan(context, fact_kind, registration, ticket, body)
     spec = context.event.spec
     # Extend the event to the end of its last time slot before looking up the current day.

@@ -16,7 +16,8 @@ recomputes the account from the tickets' prices and fees.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 
 from msgspec import UNSET
@@ -180,24 +181,32 @@ def refund_day(context: Context, body: RefundDay) -> StepResult:
     if not reductions or event.status is EventStatus.CANCELLED:
         return accepted()
     after = next_version(context, registration)
-    settle(event, after)
-    owed_before_minor = _owed_online_minor(after)
-    after.items = tuple(apply_reduction(ticket, reductions) for ticket in after.items)
-    settle(event, after)
-    grant_paid_addons(context, after)
-    settle(event, after)
+    with announcing_refund(context, after):
+        after.items = tuple(apply_reduction(ticket, reductions) for ticket in after.items)
     summary = after.payment
     assert summary is not UNSET, "only registrations with payment terms get reductions"
-    # The mail about the cancelled day announces this online refund, so it needs no mail of its own.
-    announced_minor = (summary.announced_minor or 0) + max(0, _owed_online_minor(after) - owed_before_minor)
-    after.payment = replace(
-        summary,
-        refunded_days=(*(summary.refunded_days or ()), body.day),
-        announced_minor=announced_minor or UNSET,
-    )
+    after.payment = replace(summary, refunded_days=(*(summary.refunded_days or ()), body.day))
     review_overdue_hold(context, after)
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=DAY_REFUND)
     return accepted(fact, *confirm_if_paid(context, after))
+
+
+@contextmanager
+def announcing_refund(context: Context, after: Registration) -> Iterator[None]:
+    """Reallocate the money after the block has lowered prices.
+
+    The mail about the new prices announces the online refund, which therefore gets no mail of its own.
+    """
+    settle(context.event, after)
+    owed_before_minor = _owed_online_minor(after)
+    yield
+    settle(context.event, after)
+    grant_paid_addons(context, after)
+    settle(context.event, after)
+    refund_minor = _owed_online_minor(after) - owed_before_minor
+    if after.payment is not UNSET and refund_minor > 0:
+        announced_minor = (after.payment.announced_minor or 0) + refund_minor
+        after.payment = replace(after.payment, announced_minor=announced_minor)
 
 
 def pending_day_refunds(event: EventState, command: Command) -> Sequence[RefundDay]:
@@ -301,7 +310,7 @@ def end_refund(context: Context, body: EndRefund) -> StepResult:
 
 
 def _deduct_from_announced(after: Registration, books: Bookkeeper, refund: Refund) -> bool:
-    """Deduct a refund from the amount that mails about cancelled days have announced.
+    """Deduct a refund from the amount that mails about lower prices have announced.
 
     Return whether the whole refund was announced.
     """

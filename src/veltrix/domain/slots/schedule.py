@@ -49,7 +49,8 @@ def ticket_schedule(spec: EventSpec, registration: Registration, ticket: Ticket)
     elif spec.days:
         # A day may require an add-on, so the types of the ticket's add-ons count too.
         type_keys = {ticket.ticket_type, *registration.admitted_to(ticket.number)}
-        entries = [ScheduleEntry(day, ticket) for day in spec.days if spec.day_admits(day.key, type_keys)]
+        days = filter(ticket.keeps, spec.days)
+        entries = [ScheduleEntry(day, ticket) for day in days if spec.day_admits(day.key, type_keys)]
     else:
         entries = [ScheduleEntry(Day("", spec.starts_local, spec.ends_local), ticket)]
     for item in sorted_by_slot(spec, registration.items):

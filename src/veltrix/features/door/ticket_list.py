@@ -94,6 +94,8 @@ class DoorTicket(msgspec.Struct, omit_defaults=True):
     seat: str = msgspec.field(default="", name="spot")
     unanswered: list[str] = []
     group: int = 0
+    buyer: str = ""
+    kept_days: tuple[str, ...] = ()
 
 
 class DoorList(msgspec.Struct):
@@ -365,6 +367,9 @@ def _registration_tickets(
         if decrypted is not None and status in ("valid", "unpaid"):
             attendee = attendee_out(registration, index, decrypted)
             door_ticket.name = attendee.name if attendee else ""
+            if decrypted.person and decrypted.person.name != door_ticket.name:
+                door_ticket.buyer = decrypted.person.name
+            door_ticket.kept_days = ticket.kept_days or ()
             code = signer.ticket_code(registration.event, ticket.number, ticket.holder)
             # The device gets only a hash, with which it can recognize a ticket code but not produce one.
             door_ticket.code = hmac.digest(key, code.encode(), "sha256").hex()[:_HASH_CHARS]

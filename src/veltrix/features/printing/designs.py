@@ -8,11 +8,12 @@ from typing import Annotated, Final
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
+from msgspec.structs import replace
 
 from veltrix.domain import limits
 from veltrix.domain.colours import is_colour
 from veltrix.domain.credentials import Signer
-from veltrix.domain.events.event import Event, Form, Question
+from veltrix.domain.events.event import Event, EventSpec, Form, Question
 from veltrix.domain.rules_versions import Since
 from veltrix.features.printing.labels import DEFAULT_LABELS, LABEL_SHEETS, find_label_sheet
 from veltrix.formats.formatting.codes import parse_colour
@@ -59,6 +60,12 @@ class CertificateDesign(msgspec.Struct, forbid_unknown_fields=True):
     text: Annotated[str, Meta(max_length=limits.CERTIFICATE_MAX_CHARS)] = ""
     signer: Annotated[str, Meta(max_length=limits.TEXT_MAX_CHARS)] = ""
     logo: bool = True
+    min_days: Annotated[int, Meta(ge=1, le=limits.EVENT_DAYS_MAX)] | UnsetType = UNSET
+    released: bool | UnsetType = UNSET
+
+    def is_earned(self, spec: EventSpec, days_attended: int) -> bool:
+        """Whether somebody who was checked in, on this many of the event's days, gets a certificate."""
+        return days_attended >= min(self.min_days or 0, len(spec.scheduled_days()))
 
 
 class ListDesign(msgspec.Struct, forbid_unknown_fields=True):
@@ -128,7 +135,7 @@ class PrintDesigns:
         problems=("upgrade_in_progress",),
     )
     async def save(self, request: HttpRequest, body: PrintDesign) -> PrintDesign:
-        return await self._save(request, "", body)
+        return await self._save(request, "", _unreleased(body))
 
     @Operation(
         "GET",
@@ -170,8 +177,8 @@ class PrintDesigns:
         return await self._load(event.organizer, event.id)
 
     async def add(self, event: Event, design: PrintDesign) -> None:
-        """Store a design for an event, unless the event already has one."""
-        now_ms = self._clock.now_ms()
+        """Store another event's design for an event, unless the event already has one."""
+        design, now_ms = _unreleased(design), self._clock.now_ms()
         await self._records.add(self._records.new(event.organizer, event.id, design, now_ms, event=event.id))
 
     async def _load(self, organizer: str, record_id: str) -> PrintDesign | None:
@@ -184,6 +191,8 @@ class PrintDesigns:
         if design.lists.more_questions is not UNSET:
             # Partition 0 shows whether the deployment is upgraded far enough to read this field.
             await self._gateway.require_rules(0, Since.LIST_COLUMNS)
+        if (design.certificates.min_days, design.certificates.released) != (UNSET, UNSET):
+            await self._gateway.require_rules(0, Since.CERTIFICATES)
         organizer = request.organizer_key.organizer
         record_id = event or _DEFAULT_RECORD_ID
         existing = await self._records.get(organizer, record_id)
@@ -191,6 +200,11 @@ class PrintDesigns:
         if not await self._records.put(organizer, record_id, existing, design, now_ms, event=event):
             raise Problem("overloaded").retry_after(1)
         return design
+
+
+def _unreleased(design: PrintDesign) -> PrintDesign:
+    """Return the design for use by other events, whose certificates are released separately."""
+    return replace(design, certificates=replace(design.certificates, released=UNSET))
 
 
 def validate_design(design: PrintDesign, pointer: str = "") -> None:

@@ -2,20 +2,22 @@
 certificates and lists.
 
 The templates read the keys `name`, `ticket`, `more` and `more_short` (add-ons), `line` (a badge's answer),
-`columns` (a list's answers), `present`, `unpaid`, and optionally `code`, `colour` and `ink`.
+`columns` (a list's answers), `present`, `unpaid`, `attendance` (a sentence about the `days` attended), and
+optionally `code`, `colour` and `ink`.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from datetime import date
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.colours import contrast
 from veltrix.domain.credentials import Signer
-from veltrix.domain.events.event import Event, Question
+from veltrix.domain.events.event import Event, EventSpec, Question
 from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.features.bulk.actions import read_registrations
 from veltrix.features.registrations.answer_labels import format_answer, labels_for_answers
@@ -25,6 +27,7 @@ from veltrix.features.registrations.selections import (
     has_answer,
     select_registration_ids,
 )
+from veltrix.formats.formatting.formats import format_day
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.name_matching import last_name_sort_key
 from veltrix.formats.formatting.sanitizing import sanitize_multiline
@@ -90,6 +93,13 @@ class AttendeePrintData:
             await throttle()
         return sorted(tickets, key=lambda ticket: last_name_sort_key(ticket["name"]))
 
+    async def load_tickets(
+        self, cached_event: CachedEvent, order: Registration, numbers: Collection[int], language: str
+    ) -> list[dict[str, Any]]:
+        """Return the template data of some tickets of one order, without those whose names are erased."""
+        tickets = await self._tickets_of(cached_event, [order], {}, PrintedFields(), language)
+        return [ticket for ticket in tickets if ticket["number"] in numbers and ticket["name"]]
+
     async def load_sample(
         self, cached_event: CachedEvent, fields: PrintedFields, language: str
     ) -> list[dict[str, Any]]:
@@ -151,6 +161,7 @@ def _placeholder_ticket(event: Event, fields: PrintedFields, language: str) -> d
         "line": translations["sample_answer"] if fields.question else "",
         "columns": [translations["sample_answer"]] * len(fields.columns),
         "present": False,
+        "attendance": "",
         "unpaid": False,
     }
     if fields.codes:
@@ -191,6 +202,8 @@ def _printed_tickets(
             title += f" · {reserved_seats_label([row.seat], language)}"
         ticket = {
             "name": sanitize_multiline(row.name or ""),
+            "number": row.number,
+            **_attendance_fields(event.spec, row, language),
             "ticket": title,
             "more": ", ".join(titles[kind] for kind in addons[row.registration, row.number]),
             "more_short": ", ".join(short_titles[kind] for kind in addons[row.registration, row.number]),
@@ -203,6 +216,16 @@ def _printed_tickets(
             ticket["code"] = row.ticket_code
         tickets.append(ticket | _colour_fields(fields.colours.get(row.ticket_type)))
     return tickets
+
+
+def _attendance_fields(spec: EventSpec, row: ExportedTicket, language: str) -> dict[str, Any]:
+    """Return the number of days attended, and a sentence that lists them."""
+    scheduled = spec.scheduled_days()
+    days = [date.fromisoformat(day.planned_start[:10]) for day in scheduled if day.key in (row.days or ())]
+    sentence = texts(language, "console")["certificates"]["days"].format(
+        count=len(days), total=len(scheduled), dates=" · ".join(format_day(day, language) for day in days)
+    )
+    return {"days": len(days), "attendance": sentence if days else ""}
 
 
 def _colour_fields(colour: str | None) -> dict[str, str]:

@@ -146,7 +146,8 @@ class PrintOperations:
         "printCertificates",
         "Print certificates",
         ORGANIZER,
-        "A page for each ticket, by last name. Without `checked_in`, only for people who were checked in.",
+        "A page for each ticket, by last name. Without `checked_in`, only for people who were checked in, "
+        "on as many days as the print design requires.",
         scope=Scope.READ,
         query=(PAPER_PARAM, *FILTER_PARAMS, *SEARCH_PARAMS),
         answers={200: BodySchema(None, PDF, "The certificates")},
@@ -162,7 +163,10 @@ class PrintOperations:
         throttle = self._create_throttle()
         people = await self._people.load_selected(cached_event, query, PrintedFields(), language, throttle)
         if query["checked_in"] == "true":  # others of the same registration may not have come
-            people = [person for person in people if person["present"]]
+            spec = cached_event.event.spec
+            people = [
+                person for person in people if person["present"] and design.is_earned(spec, person["days"])
+            ]
         return await self._render_response(
             request, cached_event, "certificates", people, data, BADGES_PER_BATCH, throttle
         )

@@ -48,6 +48,7 @@ from veltrix.domain.facts import (
     SEATS_CHANGED,
     TEST_PAYMENT,
     TICKET_ADDED,
+    TICKET_ENDED,
     TRANSFER_OVERDUE,
     WITHDRAWAL_DEFERRED,
     Fact,
@@ -105,6 +106,7 @@ _REASONS_SHOWN_AS_KIND: Final = frozenset(
         ADDRESS_CORRECTED,
         CONSENT_WITHDRAWN,
         TICKET_ADDED,
+        TICKET_ENDED,
         SEATS_CHANGED,
         APPROVED,
         APPLICATION_WITHDRAWN,
@@ -149,7 +151,7 @@ _LogPosition = tuple[int, int]
 class HistoryEntry(msgspec.Struct, kw_only=True):
     """A history entry. `kind` is that of the fact (`registration.confirmed`), or one of `address_corrected`,
     `ticket_added`, `approved`, `application_withdrawn`, `entry_withdrawn`, `spots_changed`, `mail`,
-    `note.changed` and
+    `ticket_ended`, `note.changed` and
     `request`: a change by the API's `operation`. `other_refund_account`: the account `iban` was entered for
     refunds, although the money was `paid_from` others.
 

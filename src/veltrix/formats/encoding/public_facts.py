@@ -73,6 +73,7 @@ class PublicTicket(msgspec.Struct):
     # For an additional member of a group ticket, the number of the group's first ticket.
     part_of: int | UnsetType = UNSET
     donation: bool | UnsetType = UNSET
+    kept_days: tuple[str, ...] | UnsetType = UNSET
 
 
 class PublicPayment(msgspec.Struct):
@@ -301,6 +302,7 @@ def _public_ticket(ticket: Ticket, seat: str | None) -> PublicTicket:
         seat or UNSET,
         ticket.part_of,
         ticket.donation,
+        ticket.kept_days,
     )
 
 

@@ -66,7 +66,7 @@ REGISTRATION_COMMAND_KINDS = (
     "choose_addon", "record_payment", "open_payment", "add_ticket", "return_money", "change_spots",
     "issue_invoice", "correct_card", "withdraw", "reverse_payment", "record_refund", "begin_refund",
     "end_refund", "settle_account", "leave_occurrence", "join_occurrence", "approve", "decline",
-    "refund_day", "verify_entry", "remove_attendee",
+    "refund_day", "verify_entry", "remove_attendee", "end_ticket",
 )  # fmt: skip
 
 

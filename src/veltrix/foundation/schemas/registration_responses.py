@@ -111,6 +111,7 @@ class TicketOut(msgspec.Struct):
     # For an additional member of a group ticket, the number of the group's first ticket.
     part_of: int | UnsetType = UNSET
     donation: bool | UnsetType = UNSET
+    kept_days: tuple[str, ...] | UnsetType = UNSET
 
     @property
     def admits(self) -> bool:
@@ -435,6 +436,7 @@ def _ticket_out(registration: Registration, ticket: Ticket, signer: Signer | Non
         slot=ticket.slot,
         part_of=ticket.part_of,
         donation=ticket.donation,
+        kept_days=ticket.kept_days,
     )
     if ticket.seat is not UNSET and registration.seat_of(ticket):
         body.seat, body.wished_seat = ticket.seat, ticket.wished_seat

@@ -18,6 +18,7 @@ from tests.support.rescheduling import (
     settle,
 )
 from veltrix.domain.limits import NEWEST_RULES
+from veltrix.ports.access import Scope
 
 COURSE = PRICED_EVENT | {
     "days": {"starts_at": "2031-10-04T19:00", "ends_at": "2031-10-04T22:00", "rule": "FREQ=WEEKLY;COUNT=4"},
@@ -109,6 +110,24 @@ async def test_only_the_other_days_move_and_are_valid_again(held, dates):
         await event.call("POST", "/reschedule", starts_at=RESUMPTION, revalidate_tickets=True)
         await settle()
         assert (await dates_of(event), await attended_days(event)) == (dates, held)
+
+
+@pytest.mark.parametrize(("rules", "expected"), [(15, []), (NEWEST_RULES, ["day-1"])])
+async def test_attendance_before_the_pause_is_entered_after_tickets_became_valid_again(rules, expected):
+    async with running_platform(rules_version=rules) as platform:
+        event = await open_event_client(platform, COURSE)
+        await event.buy()
+        await move_clock_to_utc("2031-10-13T09:00")
+        await event.call("POST", "/postpone", held_days=HELD)
+        await event.call("POST", "/reschedule", starts_at=RESUMPTION, revalidate_tickets=True)
+        await settle()
+        scan = {"seat": 1, "holder": 1, "list": "day-1", "scanned_at": "2031-10-04T17:00:00Z"}
+        key = await platform.new_key(Scope.DOOR)
+        path, headers = f"/v1/events/{event.id}/check-ins", {"authorization": f"Bearer {key}"}
+        assert (
+            await platform.organizer.post(path, json=scan | {"scan_id": "late"}, headers=headers)
+        ).is_success
+        assert await attended_days(event) == expected
 
 
 async def test_programme_and_deadlines_of_held_days_stay():

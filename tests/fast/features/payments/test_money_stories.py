@@ -23,6 +23,7 @@ from tests.support.money_stories.story import (
     FIRST_VENUE_SEED,
     IMPORT_EVERY,
     INVOICE_SEEDS,
+    LEAVER_SEEDS,
     PARTIAL_REFUNDS_EVERY,
     play,
 )
@@ -89,6 +90,12 @@ def test_laws_hold_without_the_feed_and_with_restarts(fault, full):
 def test_random_story_violates_no_invariant(seed):
     story = run_in_process(seed, lambda transport: play(transport, seed))
     assert not story.violations, str(story)
+
+
+def test_laws_hold_when_tickets_end_early():
+    stories = [run_in_process(seed, partial(play, seed=seed)) for seed in LEAVER_SEEDS[:6]]
+    assert not [str(story) for story in stories if story.violations]
+    assert sum(story.responses["end_ticket", "accepted"] for story in stories) >= 3
 
 
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)

@@ -17,15 +17,19 @@ import icalendar
 import pytest
 
 from tests.support.notification.harness import NOW_MS, NotificationHarness, event_spec, person_of, text
+from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.commands import (
     Actor,
     AdoptRules,
     Approve,
+    BeginRefund,
     Cancel,
     CancelDay,
     CancelEvent,
     ChangeEvent,
     ChooseAddOn,
+    EndRefund,
+    EndTicket,
     ExpireHold,
     Move,
     MoveDay,
@@ -601,3 +605,32 @@ async def test_expired_waitlist_order_gets_one_mail_that_names_only_its_own_day(
     assert "22 January" in body
     assert "dates" not in body
     assert {entry.start for entry in entries} == {TODAY + timedelta(7)}
+
+
+async def test_a_leaver_gets_one_mail_with_the_refund_and_no_fee():
+    """The mail removes the lost days from the calendar, and the refund itself sends no further mail."""
+    harness, event = await create_course(
+        payment=PaymentTerms(online=OnlinePayment()), refund_steps=HALF_REFUND_POLICY
+    )
+    ada = await harness.register(event)
+    await harness.submit(RecordPayment(ada.id, ada.person, 10_000, source=MoneySource.PROVIDER), event)
+    await new_mails(harness)
+    await harness.submit(EndTicket(ada.id, 1, "day-2"), event)
+    payment = latest_version(harness, ada).account.payments[0].id
+    refund = BeginRefund(ada.id, ada.person, "refund-1", 7_500, MoneySource.PROVIDER, "", (payment,))
+    await harness.submit(refund, event, actor=Actor.SYSTEM)
+    sent = EndRefund(ada.id, ada.person, "refund-1", RefundStatus.SENT, 7_500, MoneySource.PROVIDER, "")
+    await harness.submit(sent, event, actor=Actor.SYSTEM)
+    assert latest_version(harness, ada).payment.paid_minor == 2_500
+    ((_, subject, body, entries),) = await new_mails(harness)
+    assert subject.startswith("A ticket ends early") and "fee" not in body.lower()
+    for expected in (
+        f"last date is {(TODAY + timedelta(10)).day} ",
+        "price is reduced",
+        "€75",
+        "card or account",
+    ):
+        assert expected in body
+    assert [str(entry["status"]) for entry in entries] == ["CANCELLED"] * 3
+    await harness.submit(CancelDay("day-3", refund=True), event)
+    assert await new_mails(harness) == []

@@ -16,6 +16,7 @@
   if start.trim() != "" { block(width: wide, divided(start.trim())) }
   block(width: wide, height: 32mm, align(horizon, par(leading: 0em, fitted(person.name, wide, 32mm, 34pt, weight: "bold"))))
   if end.trim() != "" { block(width: wide, divided(end.trim().replace("{ticket}", person.ticket))) }
+  if person.attendance != "" { block(width: wide, fitted(person.attendance, wide, 40mm, 11pt)) }
   place(bottom + center, dy: -6mm, grid(
     columns: (70mm, 70mm), column-gutter: 15mm, row-gutter: 2mm,
     line(length: 100%, stroke: 0.5pt), line(length: 100%, stroke: 0.5pt),

@@ -59,6 +59,7 @@ _TAB_OF_PAGE: Final = {
     "plan": "",
     "vat": "tickets",
     "doors": "door",
+    "class-list": "door",
     "attendance": "door",
     "days": "settings",
     "reports": "",

@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from itertools import cycle, islice
 from typing import NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from veltrix.domain import limits
@@ -20,7 +21,7 @@ from veltrix.domain.money.pricing import TicketChoice, is_past_step, price_steps
 from veltrix.domain.orders.groups import group_start_indexes
 from veltrix.domain.policies import SalesChannel, is_offered, slot_offered_until_ms
 from veltrix.domain.seats.occupancy import Occupancy
-from veltrix.domain.slots.timetable import Slot, event_slots
+from veltrix.domain.slots.timetable import Slot, event_slots, find_slot
 from veltrix.features.door.rights import DoorRights
 from veltrix.features.door.sale_schemas import DoorAddOnIn, DoorTicketIn
 from veltrix.formats.formatting.number_parsing import whole_number
@@ -37,6 +38,19 @@ class Offer(NamedTuple):
     """How many tickets are available, including those at later prices."""
     slots: list[Slot]
     """The time slots that can still be booked, if the ticket type has any."""
+
+
+class TimeField(NamedTuple):
+    """The choice of a time for all offered ticket types that have the same slots."""
+
+    name: str
+    offers: list[Offer]
+    chosen: Slot
+    """The slot to select: the cashier's choice or, if that is no longer on offer, the next one."""
+    is_replaced: bool
+
+    def titles(self, language: str) -> list[str]:
+        return [offer.ticket_type.title.best(language) for offer in self.offers]
 
 
 class Basket:
@@ -109,6 +123,23 @@ class Basket:
         """Whether the selection is still the one for which the page last showed a total and seats."""
         return self._fields.get("quoted") == self.selection
 
+    def time_fields(self) -> dict[str, TimeField]:
+        """Return the fields for times, each by the key of the last ticket type that uses it."""
+        offers_by_field: dict[str, list[Offer]] = {}
+        for offer in self.offers:
+            if offer.slots:
+                offers_by_field.setdefault(self._time_field_name(offer.ticket_type), []).append(offer)
+        time_fields = {}
+        for name, offers in offers_by_field.items():
+            slots = offers[0].slots
+            wanted = find_slot(self._spec, self._fields.get(name) or UNSET) or slots[0]
+            later = (slot for slot in slots if slot.planned_start_ms >= wanted.planned_start_ms)
+            chosen = wanted if wanted in slots else next(later, slots[0])
+            time_fields[offers[-1].ticket_type.key] = TimeField(
+                name, offers, chosen, chosen.key != wanted.key
+            )
+        return time_fields
+
     def suggest_seats(self, occupancy: Occupancy) -> None:
         """Set each ticket's reserved seat to the one that automatic assignment would give it now."""
         hall = occupancy.hall
@@ -151,6 +182,15 @@ class Basket:
             if ticket.seat
         ]
 
+    def _time_field_name(self, ticket_type: TicketType) -> str:
+        """Name the field after the first ticket type with the same rows of slots, on sale or not."""
+
+        def rows_of(other: TicketType) -> list[str]:
+            return [row.key for row in self._spec.slot_rows if other.key in row.ticket_types]
+
+        rows = rows_of(ticket_type)
+        return "slot." + next(other.key for other in self._spec.ticket_types if rows_of(other) == rows)
+
     def _count(self, ticket_type: TicketType) -> int:
         count = whole_number(self._fields.get(f"n.{ticket_type.key}", ""))
         # Cap the quantity just above the limit, so that an excessive order is refused instead of reduced.
@@ -168,7 +208,7 @@ class Basket:
         addons_last = sorted(self.offers, key=lambda offer: offer.ticket_type.addon_to is not None)
         for ticket_type, _, _ in addons_last:
             count = self._count(ticket_type)
-            slot = self._fields.get(f"slot.{ticket_type.key}") or None
+            slot = self._fields.get(self._time_field_name(ticket_type)) or None
             if ticket_type.addon_to is None:
                 tickets += with_whole_groups(
                     self._spec, [DoorTicketIn(ticket_type.key, slot) for _ in range(count)]

@@ -20,6 +20,7 @@ from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.events.times import is_reached
 from veltrix.domain.money.currencies import MINOR_DIGITS
+from veltrix.domain.outcomes import Refusal
 from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.domain.slots.schedule import scheduled_for
@@ -146,6 +147,10 @@ class BoxOfficePages(PageGroup):
         try:
             sale = await cashier.api.call(DoorSaleOut, "POST", _api_path(cashier, "door-sales"), body)
         except Problem as problem:
+            offers_next_slot = any(field.is_replaced for field in basket.time_fields().values())
+            if problem.code == Refusal.SLOT_NOT_OFFERED and offers_next_slot:
+                fields["key"] = ""  # the refusal has used it up
+                return await redisplay()
             return await redisplay(problem)
         return see_other(_url(request, f"/sales/{sale.registration}"))
 

@@ -41,6 +41,7 @@ from veltrix.pages.console.common.pages import (
     console_page,
 )
 from veltrix.pages.console.common.ticket_types import is_over, ticket_types
+from veltrix.pages.console.door.class_list import past_scan_time
 from veltrix.pages.console.door.devices import Devices
 from veltrix.pages.console.door.helper_page import HelperPages
 from veltrix.pages.console.door.scans import RESULT_BY_PROBLEM_CODE, scan_result
@@ -115,10 +116,18 @@ class DoorPages(PageGroup):
         event = await read_event(visitor)
         if not self.console.can_save():
             return _read_only_page(visitor, event)
-        scan = {"ticket": fields.get("ticket", "").strip(), "undo": bool(fields.get("undo"))}
+        scan: dict[str, object] = {
+            "ticket": fields.get("ticket", "").strip(),
+            "undo": bool(fields.get("undo")),
+        }
         scan["scan_id"] = fields.get("key") or visitor.new_key()
         if fields.get("list"):
             scan["list"] = fields["list"]
+        spec = (await self._event_cache.latest(event.id)).event.spec
+        if (day := spec.day(fields.get("list"))) and visitor.api.may(
+            Scope.WRITE
+        ):  # the office enters past days
+            scan["scanned_at"] = past_scan_time(spec, day, visitor.fmt.now_ms)
         try:
             ticket = await visitor.api.call(CheckedIn, "POST", f"/v1/events/{event.id}/check-ins", scan)
         except Problem as problem:
@@ -147,7 +156,6 @@ class DoorPages(PageGroup):
             return _render(
                 visitor, "check_ticket.html", event, shown_problem, ticket=None, fields=fields, faults=faults
             )
-        spec = (await self._event_cache.latest(event.id)).event.spec
         slots = _slots_at_door(spec, ticket, fields.get("list", ""))
         return _render(
             visitor,

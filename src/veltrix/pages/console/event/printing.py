@@ -15,6 +15,7 @@ from veltrix.domain import limits
 from veltrix.features.printing.designs import PrintDesign
 from veltrix.features.printing.labels import LABEL_SHEETS
 from veltrix.features.registrations.selections import SELECTION_PARAM_NAMES
+from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpResponse, Sendable
@@ -51,7 +52,7 @@ _FILE_BY_KIND: Final = {"badges": "badges", "certificates": "certificates", "lis
 """The name of the API's PDF endpoint for each kind of printout."""
 _CHECKBOX_FIELDS: Final = {
     "badges": ("title", "logo", "ticket", "addons", "codes"),
-    "certificates": ("logo",),
+    "certificates": ("logo", "released"),
     "lists": ("signature",),
 }
 """The design's switches for each kind of printout. Each adds an element, such as the logo."""
@@ -208,6 +209,7 @@ def _fields(visitor: Visitor, event: EventOut, kind: str, design: PrintDesign) -
     fields |= {name: "1" for name in _CHECKBOX_FIELDS[kind] if design_values.get(name)}
     if kind == "certificates":
         fields |= {name: fields[name] or text for name, text in _default_texts(visitor, event).items()}
+        fields["min_days"] = str(design.certificates.min_days or "")
     if kind == "lists":
         keys = (design.lists.question, *(design.lists.more_questions or ()))
         fields |= {f"column.{key}": "1" for key in keys if key}
@@ -237,6 +239,10 @@ def _parse_design(visitor: Visitor, event: EventOut, kind: str, fields: Fields) 
         design_values |= {
             name: "" for name, text in _default_texts(visitor, event).items() if design_values[name] == text
         }
+        if min_days := fields.get("min_days", "").strip():
+            design_values["min_days"] = whole_number(min_days) or min_days  # the API refuses anything else
+        if not design_values["released"]:  # earlier releases cannot read the field
+            del design_values["released"]
     if kind == "lists":
         keys = [question.key for question in event.form.questions if fields.get(f"column.{question.key}")]
         if len(keys) > limits.PRINTED_ANSWERS_MAX:

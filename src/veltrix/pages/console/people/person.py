@@ -52,7 +52,7 @@ from veltrix.pages.console.people.order import Order, api_path, read_order
 from veltrix.pages.console.people.payment_reversal import plan_reversal, reverse_payment
 from veltrix.pages.console.people.person_dialogs import DIALOGS, holder_address, note_fields, person_dialog
 from veltrix.pages.console.people.person_view import person_page
-from veltrix.pages.console.people.ticket_change import describe_change
+from veltrix.pages.console.people.ticket_change import describe_change, describe_end
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 
@@ -72,7 +72,7 @@ _PLAIN_REQUESTS: Final[dict[str, tuple[str, dict[str, Any] | None]]] = {
 """The API path (relative to the registration) and request body of each action without form fields."""
 _ACTIONS_TO_CONFIRM: Final = (
     "confirm", "cancel", "cancel_all", "release", "transfer", "move", "remind", "keep", "return",
-    "take_back", "keep_all", "return_all", "enough", "approve",
+    "take_back", "keep_all", "return_all", "enough", "approve", "end-ticket",
 )  # fmt: skip
 _SUCCESS_TEXTS: Final = {
     "decline": "declined",
@@ -214,7 +214,7 @@ async def _confirmation(
         companions = sum(str(ticket.part_of) == fields["seat"] for ticket in order.tickets)
         if companions:
             note += " " + visitor.text["asks"]["whole_group_text"].format(count=companions + 1)
-    if action == "move":  # change a ticket's type
+    if action in ("move", "end-ticket"):  # change a ticket's type or its days
         note = await _describe_price_change(visitor, order, fields, queries)
     if action == "cancel" and await _is_removal_published(order, queries):
         note = f"{note} {visitor.text['draw']['removal_published']}".strip()
@@ -291,7 +291,8 @@ async def _is_removal_published(order: Order, queries: Queries) -> bool:
 async def _describe_price_change(visitor: Visitor, order: Order, fields: Fields, queries: Queries) -> str:
     view = await queries.event(order.event.id)
     stored = await queries.registration(order.registration.id)
-    return await describe_change(visitor, view.event, stored, fields) if view and stored else ""
+    describe = describe_change if fields["action"] == "move" else describe_end
+    return await describe(visitor, view.event, stored, fields) if view and stored else ""
 
 
 def _is_paid_elsewhere(order: Order, number: str) -> bool:
@@ -399,8 +400,9 @@ def _post_request_for(
         "transfer": for_ticket
         | {"contact": {"name": fields.get("name", ""), "email": fields.get("email", "")}},
     }
-    if for_ticket:  # changing a ticket's type and adding an add-on both need a ticket number
+    if for_ticket:  # these actions need a ticket number
         bodies["move"] = bodies["addons"] = for_ticket | ticket_choice
+        bodies["end-ticket"] = for_ticket | {"from_day": fields.get("from_day", "")}
     return (action, bodies[action]) if action in bodies else _PLAIN_REQUESTS.get(action)
 
 

@@ -27,6 +27,7 @@ from veltrix.pages.console.people.edit_form import current_field_values, editabl
 from veltrix.pages.console.people.money_view import refundable_minor
 from veltrix.pages.console.people.offered_prices import offered_prices
 from veltrix.pages.console.people.order import Order, api_path
+from veltrix.pages.console.people.ticket_change import end_options
 from veltrix.pages.kit.seat_maps import MapTicket, SeatMap
 from veltrix.ports.queries import Queries
 
@@ -37,6 +38,7 @@ DIALOGS: Final = {
     "address": "correct_address.html",
     "transfer": "pass_on.html",
     "date": "change_date.html",
+    "end-ticket": "end_ticket.html",
     # Choose other reserved seats.
     "spots": "change_seats.html",
     # Change the visits or the expiry of a multi-visit pass.
@@ -50,6 +52,7 @@ DIALOGS: Final = {
 _FIELD_OF_POINTER: Final = {
     "/amount_minor": "amount",
     "/day": "day",
+    "/from_day": "from_day",
     "/contact/name": "name",
     "/contact/email": "email",
     "/former_holder/email": "email",
@@ -133,6 +136,8 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
         return {"address": holder_address(order, fields.get("order", ""))}, {}
     if action == "card" and (visit_pass := order.registration.pass_state):
         return {"visits": str(visit_pass.visits), "until": str(last_valid_day(order.event, visit_pass))}, {}
+    if action == "end-ticket":
+        return await _end_form(visitor, queries, order, fields)
     if action == "spots":
         return await _seats_form(visitor, order, fields)
     if action in ("seats", "addons", "move"):
@@ -142,6 +147,17 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
     if action in ("paid", "paid_all", "give_back"):
         return _money_form(visitor, order, action, fields)
     return {}, {}
+
+
+async def _end_form(visitor: Visitor, queries: Queries, order: Order, fields: Fields) -> _Form:
+    """Prepare the choice of the first day that a ticket loses, and suggest the next day."""
+    view = await queries.event(order.event.id)
+    stored = await queries.registration(order.registration.id)
+    if view is None or stored is None:
+        raise Problem("not_found")
+    days = end_options(visitor, view.event, stored, fields)
+    coming_keys = (day.key for day in view.event.spec.coming_days(visitor.fmt.now_ms) if day.key in days)
+    return {"from_day": next(coming_keys, "")}, {"days": list(days.items())}
 
 
 async def _seats_form(visitor: Visitor, order: Order, fields: Fields) -> _Form:

@@ -201,6 +201,11 @@ def _ticket(visitor: Visitor, order: Order, ticket: TicketOut, answers: Question
         badge = Badge(words["passed_on"], "plain")
     elif ticket.status != "active":
         badge = status_badge(visitor, "waitlisted" if ticket.status == "waiting" else ticket.status)
+    elif kept_days := [
+        day for day in order.event.days if day.key in (ticket.kept_days or ()) and not day.cancelled
+    ]:
+        last_day = visitor.fmt.day(order.event.actual(kept_days[-1].planned_start), order.event.time_zone)
+        badge = Badge(words["last_day"].format(day=last_day), "plain")
     elif ticket.checked_in_at:
         at = visitor.fmt.ago(ticket.checked_in_at, order.event.time_zone, with_time=True)
         badge = Badge(f"{words['checked_in']} {at}", "good")
@@ -223,7 +228,9 @@ def _ticket_menu(visitor: Visitor, order: Order, ticket: TicketOut) -> Iterator[
     # Offer a change if the ticket has a time slot, or another type is interchangeable with its own. Members
     # of a group ticket (`part_of`) cannot be changed or cancelled individually.
     kinds = list(kind_by_type.values())
-    if not ticket.part_of and (ticket.slot or kinds.count(kind_by_type[ticket.ticket_type]) > 1):
+    if not (ticket.part_of or ticket.kept_days) and (
+        ticket.slot or kinds.count(kind_by_type[ticket.ticket_type]) > 1
+    ):
         yield Action(words["move"], order.dialog("move", seat=ticket.number), icon="edit")
     if ticket.seat:
         yield Action(visitor.text["seating"]["change_seats"], order.dialog("spots"), icon="ticket")
@@ -231,6 +238,9 @@ def _ticket_menu(visitor: Visitor, order: Order, ticket: TicketOut) -> Iterator[
         yield Action(words["add_addon"], order.dialog("addons", seat=ticket.number), icon="plus")
     if ticket.admits and order.registration.status != "entered":
         yield Action(words["transfer"], order.dialog("transfer", seat=ticket.number), icon="arrow")
+    has_days = order.event.days and ticket.admits and not (ticket.part_of or ticket.slot)
+    if has_days and order.registration.status == "confirmed":
+        yield Action(words["end_ticket"], order.dialog("end-ticket", seat=ticket.number), icon="calendar")
     if not ticket.part_of:
         yield Action(
             words["cancel_seat"],

@@ -1,13 +1,16 @@
-"""Describes how changing a ticket's type affects the order's balance, for the confirmation page."""
+"""Describes how changing a ticket's type, or ending the ticket early, affects the order's balance."""
 
 from __future__ import annotations
 
 from veltrix.domain.events.event import Event
+from veltrix.domain.money.early_end import possible_ends
+from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.lookup import active_ticket
 from veltrix.domain.rules_versions import Fix
-from veltrix.domain.statement import Statement, if_moved, statement_of
+from veltrix.domain.statement import Statement, if_ended, if_moved, statement_of
 from veltrix.formats.formatting.number_parsing import whole_number
+from veltrix.foundation.web.problems import FieldFault, invalid_body
 from veltrix.pages.console.common.pages import Fields, Visitor
 
 
@@ -17,12 +20,41 @@ async def describe_change(visitor: Visitor, event: Event, registration: Registra
     ticket = active_ticket(registration, whole_number(fields.get("seat", "")) or 0)
     if target is None or ticket is None or ticket.ticket_type == target.key:
         return ""
-    before = statement_of(event, registration)
     # Newer versions of the business rules price the new ticket as the checkout does.
     as_checkout = await visitor.console.has_rules(event.id, Fix.UNIFORM_SALE_CHECKS.since)
     # Simulate the change, and compare the order's totals (its statement) before and after.
     moved = if_moved(event, registration, ticket, target, visitor.fmt.now_ms, as_checkout=as_checkout)
-    after = statement_of(event, moved)
+    return _describe_totals(visitor, statement_of(event, registration), statement_of(event, moved))
+
+
+def end_options(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> dict[str, str]:
+    """Return the labels, by key, of the days from which the form's ticket can end."""
+    spec = event.spec
+    ticket = active_ticket(registration, whole_number(fields.get("seat", "")) or 0)
+    return {
+        day.key: visitor.fmt.day(spec.starts_ms(day), spec.time_zone, weekday=True)
+        for day in (possible_ends(spec, registration, ticket) if ticket else ())
+    }
+
+
+async def describe_end(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> str:
+    """Describe what ending a ticket means. Raises `Problem` unless the ticket can end from the form's day."""
+    labels = end_options(visitor, event, registration, fields)
+    day = event.spec.day(fields.get("from_day"))
+    if day is None or day.key not in labels:
+        raise invalid_body(FieldFault("/from_day", "missing"))
+    ended = if_ended(event, registration, whole_number(fields["seat"]) or 0, day)
+    sentences = [
+        visitor.text["ticket_change"]["ends"].format(day=labels[day.key]),
+        _describe_totals(visitor, statement_of(event, registration), statement_of(event, ended)),
+    ]
+    if elsewhere_minor := elsewhere_refund_minor(event, ended):
+        money = visitor.fmt.money(elsewhere_minor, ended.currency)
+        sentences.append(visitor.text["ticket_change"]["refund"].format(money=money))
+    return " ".join(sentences)
+
+
+def _describe_totals(visitor: Visitor, before: Statement, after: Statement) -> str:
     words = visitor.text["ticket_change"]
     if before.total_minor == after.total_minor:
         return str(words["same"])

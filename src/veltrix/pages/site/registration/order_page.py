@@ -250,7 +250,7 @@ class OrderPageBuilder:
         registration = self._access.registration
         for card_number, members in enumerate(self._by_card(tickets), 1):
             ticket = next((member for member in members if not member.checked_in), members[0])
-            if spec.has_own_schedules:
+            if spec.has_own_schedules or registration.ends_early():
                 caption = scheduled_validity(spec, registration, ticket.number, self._fmt).words
             else:
                 caption = validity(frozenset(registration.ticket_types_of(ticket.number))).words

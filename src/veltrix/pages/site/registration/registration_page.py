@@ -295,7 +295,8 @@ class RegistrationRenderer:
         facts = translated.facts
         spec = translated.event.spec
         # Show the reader's own days, slots and way to attend instead of the event's.
-        if former is None and (spec.has_own_schedules or values["holder"].attendance):
+        has_own_schedule = spec.has_own_schedules or access.registration.ends_early()
+        if former is None and (has_own_schedule or values["holder"].attendance):
             spec = values["holder"].as_attended(spec)
             schedule = party_schedule(
                 spec, access.registration, [access.ticket_number] if access.ticket_number else []

@@ -170,7 +170,11 @@ class Variant(NamedTuple):
     overlapped_slots: tuple[str, ...] = ()
     """The keys of the slots with which `moved_slots` clash."""
     is_price_reduced: bool = False
-    """Whether the cancellation of `day` lowered the price."""
+    """Whether the cancellation of `day`, or a ticket's early end, lowered the price."""
+    last_day: Day | None = None
+    """The last day of a ticket that was ended early."""
+    lost_days: tuple[Day, ...] = ()
+    """The days that this early end removes from the recipient's calendar."""
     holder: HolderDetails = NO_HOLDER
     """The link to join online and the instructions, if the recipient's tickets are valid."""
     has_new_join_url: bool = False
@@ -323,6 +327,8 @@ class PreparedTemplate:
         organizer = (sender.name, sender.address)
         base_url = sender.base_url
         method = self.calendar_method
+        if variant.lost_days:
+            return DayInvites(event, variant.lost_days, self._locale, CANCEL, organizer, base_url, "")
         if method is None or variant.span:
             return None
         if event.spec.days:
@@ -420,7 +426,7 @@ class PreparedTemplate:
 
     def _day_values(self, variant: Variant) -> dict[str, object]:
         spec = self._event.spec
-        day = self._day
+        day = self._day or variant.last_day
         is_moved = variant.kind is NoticeKind.DAY_MOVED and variant.moved_from
         return {
             "day_date": "" if day is None else self._fmt.day(spec.starts_ms(day), spec.time_zone),

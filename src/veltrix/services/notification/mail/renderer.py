@@ -305,7 +305,7 @@ class Renderer:
             status_label = "cancelled" if ticket.passed_on is UNSET else "given_away"
         elif not is_visible:
             status_label = "given_away"
-        elif kind is NoticeKind.MOVED and _is_changed_by(ticket, data.fact):
+        elif kind in (NoticeKind.MOVED, NoticeKind.TICKET_ENDED) and _is_changed_by(ticket, data.fact):
             status_label = "changed"
         elif registration.is_test_mode:
             status_label = "practice"
@@ -590,7 +590,7 @@ def _payment_details(kind: NoticeKind, data: NoticeData) -> Details:
         if sources := [refund.source for refund in refunds if refund.status is status]:
             by_online = sources[-1] is MoneySource.PROVIDER
             by_transfer = sources[-1] is MoneySource.TRANSFER
-    elif kind is NoticeKind.DAY_CANCELLED:
+    elif kind in (NoticeKind.DAY_CANCELLED, NoticeKind.TICKET_ENDED):
         # `automatic_minor` is the amount that the payment provider will refund by itself.
         by_online = any(line.automatic_minor for line in statement_of(data.event, data.registration).payments)
     return Details(by_transfer=by_transfer, by_online=by_online, is_test_mode=data.registration.is_test_mode)

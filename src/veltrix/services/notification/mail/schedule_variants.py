@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from msgspec import UNSET
+
 from veltrix.domain.events.event import Day
 from veltrix.domain.events.programme import is_among
 from veltrix.domain.facts import DAY_REFUND, DAYS_CANCELLED, LAPSED, SLOT_CANCELLED
@@ -19,7 +21,9 @@ from veltrix.domain.slots.schedule import (
     slots_span,
     sorted_by_slot,
     stranded_tickets,
+    ticket_schedule,
 )
+from veltrix.domain.values import replace
 from veltrix.services.notification.mail.prepared_template import Variant
 from veltrix.services.notification.mail.ticket_lines import TicketLine
 from veltrix.services.notification.notice_data import NoticeData
@@ -63,6 +67,8 @@ def with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[Schedul
     event_after_move = data.fact.event_after if variant.kind in _MOVE_NOTICES else None
     if not variant.day and has_only_cancelled_days(spec):
         span = Day("", spec.planned_start, spec.planned_end)
+    if variant.kind is NoticeKind.TICKET_ENDED:
+        variant = _with_early_end(variant, data, schedule)
     return variant._replace(
         days=tuple(day.key for day in spec.coming_days(data.notice.created_ms)),
         ticket_days=spec.days if spec.days != data.event.spec.days else (),
@@ -76,6 +82,21 @@ def with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[Schedul
         needs_slot=data.fact.reason == SLOT_CANCELLED and _has_lost_last_slot(data),
         days_cancelled=data.fact.reason == DAYS_CANCELLED,
         lapsed=data.fact.reason == LAPSED,
+    )
+
+
+def _with_early_end(variant: Variant, data: NoticeData, schedule: Sequence[ScheduleEntry]) -> Variant:
+    """Add the ended ticket's last day, and the coming days for which the recipient has no ticket left."""
+    spec = data.event.spec
+    ticket = data.registration.item(data.fact.ticket_number)
+    kept = ticket_schedule(spec, data.registration, ticket)
+    whole = ticket_schedule(spec, data.registration, replace(ticket, kept_days=UNSET))
+    lost_keys = {entry.day for entry in whole} - {entry.day for entry in schedule}
+    kept_days = [entry.period for entry in kept if entry.period in spec.scheduled_days()]
+    return variant._replace(
+        last_day=kept_days[-1] if kept_days else None,
+        lost_days=tuple(day for day in spec.coming_days(data.notice.created_ms) if day.key in lost_keys),
+        is_price_reduced=any(charge.amount_minor < 0 for charge in data.fact.charges),
     )
 
 

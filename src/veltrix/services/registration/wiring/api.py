@@ -75,6 +75,7 @@ from veltrix.features.people.expiry_records import ExpiryStore
 from veltrix.features.people.operations import PeopleOperations
 from veltrix.features.planning.inputs import Setup
 from veltrix.features.planning.operations import PlanOperations
+from veltrix.features.printing.certificates import CertificateOperations
 from veltrix.features.printing.layouts import PrintLayouts
 from veltrix.features.printing.previews import PrintPreviewOperations
 from veltrix.features.printing.print_data import AttendeePrintData
@@ -83,6 +84,7 @@ from veltrix.features.printing.report_files import ReportFileOperations
 from veltrix.features.privacy.data_export import PersonalDataExportOperations
 from veltrix.features.registrations.applications import ApplicationOperations
 from veltrix.features.registrations.attendance import AttendanceOperations
+from veltrix.features.registrations.early_ends import EarlyEnds
 from veltrix.features.registrations.history import HistoryOperations
 from veltrix.features.registrations.lists import RegistrationListOperations
 from veltrix.features.registrations.note_operations import NoteOperations
@@ -222,6 +224,7 @@ def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
         series.pass_sales,
         features.seat_availability,
         SeatChanges(actions),
+        EarlyEnds(actions),
     ]
 
 
@@ -342,6 +345,7 @@ def _lists(base: Foundation, features: Features) -> list[object]:
             layouts,
             features.jobs.runner.create_throttle,
         ),
+        CertificateOperations(isolation, print_data, designs, layouts),
         PrintPreviewOperations(base.event_cache, isolation, print_data, layouts),
         SummaryOperations(base.orders, people, base.stores.invitations, base.ports.clock, base.ports.queries),
         reports,

@@ -26,6 +26,7 @@ from veltrix.pages.console.common.pages import ConsolePages
 from veltrix.pages.console.common.sessions import SignIns
 from veltrix.pages.console.creation.page import NewEventPages
 from veltrix.pages.console.door.box_office import BoxOfficePages
+from veltrix.pages.console.door.class_list import ClassListPages
 from veltrix.pages.console.door.devices import Devices
 from veltrix.pages.console.door.helper_page import HelperPages
 from veltrix.pages.console.door.organizer_tab import DoorPages
@@ -220,6 +221,7 @@ class Console:
             PersonPages(console, base.ports.queries),
             AddPersonPages(console, base.ports.queries),
             DoorPages(console, base.event_cache, devices, helpers),
+            ClassListPages(console, base.event_cache),
             helpers,
             BoxOfficePages(console, base.ports.queries, base.links, base.stores.payment_accounts, devices),
             *([] if openid is None else [openid]),

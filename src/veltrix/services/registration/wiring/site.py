@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from veltrix.features.printing.certificates import certified_tickets
 from veltrix.formats.encoding.encryption import AddressHashes
 from veltrix.pages.site.common.announcements import HolderAnnouncements
 from veltrix.pages.site.common.pages import Pages
@@ -138,6 +139,7 @@ def site_handlers(
         "companion_tickets": companions.tickets,
         "unreached": bounced_attendees.bounced_attendees,
         "refund_failed": refunds.refund_failed,
+        "certificates": lambda _, access: certified_tickets(features.print_designs, access),
         "invoices": InvoicePart(pages, features.invoices).part,
     }
     renderer = RegistrationRenderer(

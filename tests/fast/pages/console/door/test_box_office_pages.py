@@ -8,9 +8,11 @@ import re
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.console.browsing import Browser, running_console
 from tests.support.console.door import sign_in_phone
 from tests.support.console.door_payments import TWENTY_SEATS, payment_of
+from tests.support.console.forms import form_of
 from tests.support.seats import THEATRE, party
 from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 
@@ -150,3 +152,30 @@ async def test_a_volunteer_without_the_link_is_told_to_ask_for_it(method):
         page = await platform.public.request(method, f"/door/{await platform.open_event()}/box-office")
         assert page.status_code == 403
         assert "ask the organizer" in page.text
+
+
+async def test_types_with_the_same_slots_share_a_time_and_get_the_next_one_after_it():
+    types = [{"key": key, "price": {"amount_minor": 500}} for key in ("adult", "child")]
+    slots = {"key": "entry", "minutes": 30, "count": 8, "capacity": 30, "categories": ["adult", "child"]}
+    async with running_console() as (platform, _, _):
+        wall_clock.move_to("2031-05-01T13:00", "UTC")
+        event, cashier = await open_box_office(
+            platform,
+            starts_at="2031-05-01T14:00",
+            ends_at="2031-05-01T18:00",
+            time_zone="UTC",
+            categories=types,
+            seats_per_registration=10,
+            programme=[{"time": "14:00", "title": "Entry", "slots": slots}],
+        )
+        assert re.findall(r'name="(slot[^"]*)"', cashier.page.text) == ["slot.adult"]
+        wall_clock.move_to("2031-05-01T14:45", "UTC")
+        page = await cashier.send(
+            {"n.adult": "2", "n.child": "1", "slot.adult": "entry/1", "action": "at_door"}
+        )
+        assert "14:30 is selected instead" in page
+        assert "€15 in cash" in await cashier.send(form_of(page) | {"action": "at_door"})
+        (order,) = (
+            await platform.organizer.get(f"/v1/events/{event}/registrations?status=confirmed")
+        ).json()["items"]
+        assert [ticket["slot"] for ticket in order["seats"]] == ["entry/2"] * 3

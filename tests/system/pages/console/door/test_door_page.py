@@ -330,6 +330,43 @@ async def test_one_code_admits_the_rest_of_its_group(tab, is_offline):
         assert all(ticket["checked_in_at"] for ticket in order["seats"])
 
 
+async def test_children_are_found_by_the_buyers_name_and_admitted_after_one_scan(tab):
+    """Both work offline, and although another guest has the buyer's last name."""
+    async with running_console() as (platform, _, _), served(platform) as url:
+        event = await platform.open_event(
+            attendee_names=True, seats_per_registration=5, pools=[{"key": "main", "capacity": 9}]
+        )
+        children = [
+            {"category": "std", "attendee": {"name": f"{name} Sommer"}} for name in ("Lea", "Max", "Ida")
+        ]
+        order = order_body("Petra") | {"seats": children}
+        order["contact"]["name"] = "Petra Brandt"
+        code = (await platform.register(event, order)).json()["registration"]["seats"][0]["ticket"]
+        await platform.register(
+            event, order_body() | {"seats": [{"category": "std", "attendee": {"name": "Jo Brandt"}}]}
+        )
+        link = (await platform.organizer.post(f"/v1/events/{event}/doors", json={})).json()["url"]
+        await tab.emulate(width=320, dark=False, language="en")
+        await tab.open(url + link[link.index("/door/") :])
+        await tab.fill({"Your name": "Tom"})
+        await tab.follow("Start")
+        await wait_on_page(tab, "document.body.innerText.includes('0 of 4')")
+        await tab.offline(True)
+        await tab.run(
+            "{ const input = document.querySelector('[data-part=input]'); input.value = 'brandt';"
+            " input.dispatchEvent(new Event('input')); }"
+        )
+        found = await tab.run("document.querySelector('[data-part=found]').innerText")
+        assert all(text in found for text in ("Jo Brandt", "Booked by Petra Brandt", "Max Sommer"))
+        assert await tab.violations() == await tab.off_screen() == []
+        await tab.run("document.querySelector('[data-part=input]').value = ''")
+        await scan(tab, code)
+        await tab.click("Check in 2 more of this order")
+        await wait_on_page(tab, "document.body.innerText.includes('3 of 4')")
+        await tab.offline(False)
+        await tab.open("about:blank")
+
+
 async def test_a_table_is_named_once_in_the_search_and_in_the_welcome(tab):
     async with running_console() as (platform, _, _), served(platform) as url:
         event = await platform.open_event(**BALL | {"payment": None})

@@ -210,11 +210,15 @@ function owed(ticket, minor = ticket.due_minor) {
   return fill(count > 1 ? texts.due_all : texts.due, { amount: amount(minor, ticket.currency), count });
 }
 
-// A button for the rest of the ticket's group, if anybody is missing.
+// Buttons for the rest of the ticket's group and of its order, as far as anybody is missing.
 function admitRest(ticket) {
-  const rest = list.restOfGroup(ticket, chosen, new Date());
-  const label = fill(texts.rest_of_group, { count: rest.length });
-  return rest.length ? [button(label, () => decideAll(rest, false))] : [];
+  const ofOrder = list.restOfOrder(ticket, chosen, new Date());
+  const ofGroup = ofOrder.filter(({ group }) => group && group === ticket.group);
+  const admit = (label, rest) => button(fill(label, { count: rest.length }), () => decideAll(rest, false));
+  return [
+    ...(ofGroup.length ? [admit(texts.rest_of_group, ofGroup)] : []),
+    ...(ofOrder.length > ofGroup.length ? [admit(texts.rest_of_order, ofOrder)] : []),
+  ];
 }
 
 function welcome(tickets, undo = () => decideAll(tickets, true), payment = "") {
@@ -470,7 +474,13 @@ function search() {
   if (!found.length && text.length > 2 && !readScan(text)) {
     asking = setTimeout(() => findAddress(text), ASK_AFTER_MS);
   }
-  drawFound(text, found);
+  drawFound(text, withBuyers(text, found));
+}
+
+// Add the orders whose buyer has this name, although no ticket has.
+function withBuyers(text, found) {
+  const bought = text.length < 2 || readScan(text) ? [] : list.search(text, "buyer");
+  return list.of([...found, ...bought].map(([ticket]) => ticket.registration));
 }
 
 // Addresses are not on this device, so the server looks for them.
@@ -479,7 +489,7 @@ async function findAddress(text) {
     const answer = await ask("find", { text }, LIST_MS);
     if (!answer.registrations.length || input.value.trim() !== text) return;
     gone = answer.gone ?? {};
-    drawFound(text, list.of(answer.registrations));
+    drawFound(text, withBuyers(text, list.of(answer.registrations)));
     // Somebody is found by a name that no ticket has: say what became of theirs.
     const names = Object.values(gone).map((name) => fill(texts.no_ticket, { name }));
     part("found").prepend(...names.map((each) => element("li", each)));
@@ -534,6 +544,8 @@ function row(tickets) {
   const made = document.createElement("li");
   const open = tickets.filter((ticket) => !list.refusal(ticket, chosen, new Date()));
   const admitAll = button(fill(texts.all, { count: open.length }), () => decideAll(open, false));
+  const { buyer } = tickets.find((ticket) => ticket.buyer) ?? {};
+  if (buyer) made.append(element("p", fill(texts.bought_by, { name: buyer }), "quiet"));
   // Groups are named once. Their members may arrive one by one.
   const members = tickets.filter((ticket) => groupSize(ticket) > 1);
   if (members.length) made.append(element("strong", described(...members)));

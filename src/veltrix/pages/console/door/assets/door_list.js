@@ -96,7 +96,8 @@ export class TicketList {
 
   admits(ticket, list) {
     const places = [ticket.category, ...(ticket.addons ?? [])];
-    const isForWhole = !list?.whole || (!ticket.slot && list.whole.includes(ticket.category));
+    const hasEnded = list?.is_day && ticket.kept_days && !ticket.kept_days.includes(list.key);
+    const isForWhole = !list?.whole || (!ticket.slot && !hasEnded && list.whole.includes(ticket.category));
     if (!isForWhole && !slotsOn(ticket, list).length) return false;
     return !list || !list.categories.length || list.categories.some((key) => places.includes(key));
   }
@@ -148,12 +149,12 @@ export class TicketList {
     return [...this.tickets.values()].filter(has).length;
   }
 
-  // The other members of a ticket's group who may come in, and have not yet.
-  restOfGroup({ group, seat }, list, now) {
+  // The other tickets of a ticket's order that may come in, and have not yet.
+  restOfOrder({ registration, seat }, list, now) {
     const isMissing = (each) =>
-      each.group === group && each.seat !== seat && !this.entries(each, list).times &&
+      each.registration === registration && each.seat !== seat && !this.entries(each, list).times &&
       !this.refusal(each, list, now);
-    return group ? [...this.tickets.values()].filter(isMissing) : [];
+    return [...this.tickets.values()].filter(isMissing);
   }
 
   // How many came in on a list, of how many who may.
@@ -178,15 +179,15 @@ export class TicketList {
   }
 
   // Registrations with a ticket whose name has all these words, or whose code begins so, each as a list of
-  // its tickets.
-  search(text) {
+  // its tickets. `field` is "buyer" to search the buyers' names instead.
+  search(text, field = "name") {
     const coded = this.tickets.get(seatIn(text));
     if (coded) return this.of([coded.registration]);
     const words = searchWords(text);
     if (!words.length) return [];
     const found = new Set();
     for (const ticket of this.tickets.values()) {
-      const [name, sound] = [folded(ticket.name ?? ""), sounding(ticket.name ?? "")];
+      const [name, sound] = [folded(ticket[field] ?? ""), sounding(ticket[field] ?? "")];
       if (!name || !words.every((word) => name.includes(word[0]) || sound.includes(word[1]))) continue;
       found.add(ticket.registration);
       if (found.size >= FOUND_MAX) break;
