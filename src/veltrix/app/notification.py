@@ -17,6 +17,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.features.invoices.attachments import InvoiceAttachments
 from veltrix.features.messaging.mail_account_store import MailAccountStore
 from veltrix.features.messaging.message_barriers import MessageBarrierStore
+from veltrix.features.news.readers import StoredReaders
 from veltrix.foundation.records.brandings import BrandingStore
 from veltrix.foundation.records.presentations import PresentationStore
 from veltrix.foundation.records.withheld_mails import WithheldMailStore
@@ -68,6 +69,9 @@ def build_notification_service(
     )
     stack.push_async_callback(attachments.close)
     accounts = MailAccountStore(ports.documents, ports.signer, ports.entropy, ports.clock)
+    readers = StoredReaders(
+        ports.documents, ports.queries, ports.vault, ports.signer, ports.entropy, ports.clock
+    )
     service = NotificationService(
         notices=ports.notices,
         queries=ports.queries,
@@ -78,7 +82,7 @@ def build_notification_service(
         entropy=ports.entropy,
         settings=notification_config(config, port, ports.signer),
         stores=notification_stores_of(
-            config, ports.notification_settings, ports.notices, accounts, ports.documents, stack
+            config, ports.notification_settings, ports.notices, accounts, ports.documents, readers, stack
         ),
         brandings=brandings,
         presentations=PresentationStore(ports.documents, ports.signer, ports.entropy, ports.clock),

@@ -26,6 +26,7 @@ from veltrix.foundation.records.restores import RestoreStore
 from veltrix.ports.documents import Documents
 from veltrix.ports.notification.accounts import MailAccounts
 from veltrix.ports.notification.admin_actions import ActionProgress
+from veltrix.ports.notification.news import NewsReaders
 from veltrix.ports.notification.notices import Deliveries
 from veltrix.ports.notification.settings import NotificationSettingsStore
 from veltrix.ports.registration import NotificationPorts
@@ -125,6 +126,7 @@ def notification_stores_of(
     notices: SqliteNotices | PostgresNotices,
     accounts: MailAccounts,
     documents: Documents,
+    news_readers: NewsReaders,
     stack: AsyncExitStack,
 ) -> NotificationStores:
     """The stores that the notification service uses for webhooks, mail accounts and admin actions."""
@@ -139,4 +141,5 @@ def notification_stores_of(
         secret_key=secret_key(config),
         router=router,
         id_ranges=RestoreStore(documents).id_ranges,
+        news_readers=news_readers,
     )

@@ -440,7 +440,7 @@ AUDIT_LOG_DAYS: Final = 365
 # -- messages of organizers ----------------------------------------------------------------------
 MESSAGE_MAX_CHARS: Final = 20_000  # less than a template's, which has room for the footer
 MESSAGE_LANGUAGES_MAX: Final = 16
-MESSAGES_PER_EVENT_MAX: Final = 200
+MESSAGES_PER_EVENT_MAX: Final = 200  # and as many news for an organization
 MESSAGE_RECIPIENTS_KEPT_DAYS: Final = 30  # so that a message to several dates reaches nobody twice
 PINNED_MESSAGE_DAYS: Final = 90  # after the event's end, or after sending if that is later
 MESSAGES_CACHED: Final = 16
@@ -448,6 +448,8 @@ MESSAGE_PORTION_MIN: Final = 20  # people to whom a message goes at once; more w
 MESSAGE_PORTION_MAX: Final = 500
 MESSAGE_AHEAD_H: Final = 90 * 24
 EARLIER_EVENTS_MAX: Final = 10
+NEWS_EVENTS_MAX: Final = 30  # that one news presents
+NEWS_LISTS_MAX: Final = 20  # membership lists that one news goes to
 PAST_ATTENDEES_BATCH_SIZE: Final = 50
 
 # -- mail templates ------------------------------------------------------------------------------

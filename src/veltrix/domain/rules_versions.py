@@ -110,6 +110,7 @@ class Since:
     MEMBERSHIPS: Final = 16  # membership lists, and ticket types that require one
     CERTIFICATES: Final = 16  # a print design can release certificates and require a number of days
     NAME_EXPIRY: Final = 16
+    NEWS: Final = 16  # messages without an event, and their category of mail
     CONSENT_WORDINGS: Final = 16  # every process asks each wording of a question in a booking
     REFERRALS: Final = 16  # an order has a referral, and keeps its date of sale
 

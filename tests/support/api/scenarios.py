@@ -283,6 +283,11 @@ async def messaging(walk):
     await walk.read("listMessages", "getMessage", "previewMessage", "findEarlierPeople")
     await walk("testMessage")
     await walk("stopMessage")
+    news = await walk("createNews")
+    await walk("changeNews", message=news["message"]["id"])
+    await walk.read("listNews", "getNews", "previewNews", "listNewsEvents")
+    await walk("testNews")
+    await walk("stopNews")
 
 
 async def invitations(walk):

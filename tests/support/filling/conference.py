@@ -494,6 +494,9 @@ async def _messages(platform: RemotePlatform, event: str) -> None:
     for send_when in sends:
         message = {"texts": texts, "to": {"category": "regular"}, "guests": False, "send": send_when}
         await platform.api("acme", "POST", f"/v1/events/{event}/messages", message)
+    news = {"texts": {"en": {"subject": "Next year", "text": "Hello {{ name }}"}}, "to": {"followers": True}}
+    for send_when in (None, {"when": "now"}):
+        await platform.api("acme", "POST", "/v1/news", news | {"send": send_when})
 
 
 async def _jobs(platform: RemotePlatform, event: str) -> None:

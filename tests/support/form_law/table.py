@@ -108,6 +108,7 @@ COMPANIONS = {
     "(addSlots|createEvent appointments|createEvent tours): form": {"minutes": "30", "titles": "Room"},
     "createEvent( event| course| performances)?: form": {"seats": "30"},
     "keysForm: form": {"read": "1"},
+    "writeNews.*: form": {"action": "draft", "subject.en": "News", "text.en": "Hello"},
     "writeMessage.*: form": {"action": "draft", "subject.en": "News", "text.en": "Hello"},
     "saveTemplate.*: form": {"action": "save"},
     "printForm.*: form": {"action": "save"},

@@ -12,6 +12,7 @@ from tests.support.notification.mails import parse_mail
 from tests.support.platform import POLL_S, order_body, running_platform
 from veltrix.adapters.memory import MemoryMailbox
 from veltrix.features.messaging.message_barriers import MessageBarrierStore
+from veltrix.features.news.readers import StoredReaders
 from veltrix.foundation.records.presentations import PresentationStore
 from veltrix.foundation.records.withheld_mails import WithheldMailStore
 from veltrix.services.notification.config import NotificationConfig
@@ -59,6 +60,14 @@ class MessageHarness:
                 action_executor=platform.notices,
                 webhook_transport=Any,  # a placeholder, since these tests send no webhooks
                 secret_key=b"t" * 32,
+                news_readers=StoredReaders(
+                    platform.documents,
+                    platform.ledger,
+                    platform.vault,
+                    platform.signer,
+                    platform.entropy,
+                    platform.clock,
+                ),
             ),
         )
 

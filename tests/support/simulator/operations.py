@@ -49,7 +49,7 @@ SKIPPED_OPERATIONS = {
     "take effect only after weeks": "setNameExpiry countExpiredNames",
     "mail a member's code, and store nothing": "sendMembershipCode",
     "are played by the money stories": "endTicket",
-    "stop work": "stopJob stopMessage",
+    "stop work": "stopJob stopMessage stopNews",
     "configure later mails": (
         "saveTemplate removeTemplate suppress unsuppress reportBounce changePreferences liftMailLimit "
         "saveMailAccount removeMailAccount"

@@ -34,6 +34,7 @@ from veltrix.app.telemetry import (
 from veltrix.features.invoices.attachments import InvoiceAttachments
 from veltrix.features.messaging.mail_account_store import MailAccountStore
 from veltrix.features.messaging.message_barriers import MessageBarrierStore
+from veltrix.features.news.readers import StoredReaders
 from veltrix.foundation.records.brandings import BrandingStore
 from veltrix.foundation.records.presentations import PresentationStore
 from veltrix.foundation.records.withheld_mails import WithheldMailStore
@@ -74,6 +75,7 @@ async def build(setup: EngineSetup) -> ServiceProcess:
             notices,
             accounts,
             documents,
+            StoredReaders(documents, ledger, keys, signer, setup.entropy, setup.clock),
             setup.stack,
         ),
         brandings=brandings,

@@ -19,8 +19,13 @@ CANCEL: Final = "CANCEL"
 REMINDERS: Final = "reminder"
 MESSAGES: Final = "message"
 INVITATIONS: Final = "invitation"
+NEWS: Final = "news"
+"""Messages that are about no event of the recipient. A suppression of `MESSAGES` stops them too, except for
+followers."""
 CATEGORIES: Final = (REMINDERS, MESSAGES)
-"""The mail categories that everybody can unsubscribe from. Only invitees are also offered `INVITATIONS`."""
+"""The mail categories that are offered to every attendee."""
+OPTIONAL_CATEGORIES: Final = (*CATEGORIES, INVITATIONS, NEWS)
+"""All categories that can be unsubscribed from. The last two are offered only to people who get such mail."""
 
 
 class Source(Enum):

@@ -331,7 +331,7 @@ class BulkActionOperations:
         """Raise `Problem` if the message cannot be sent."""
         if body.message is None:
             return
-        if faults := list(validate_message_texts(self._notification.previews, body.message)):
+        if faults := list(validate_message_texts(self._notification.previews.message_faults, body.message)):
             raise invalid_body(
                 *(fault._replace(field=fault.field.replace("/texts", "/message", 1)) for fault in faults)
             )

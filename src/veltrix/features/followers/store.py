@@ -5,6 +5,7 @@ An address that is not confirmed is stored nowhere: it exists only, encrypted, i
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Final, NamedTuple
 
 import msgspec
@@ -45,6 +46,11 @@ class FollowerStore:
 
     async def get_by_hash(self, organizer: str, address_hash: str) -> Consent | None:
         return await self._books.get_by_hash(organizer, _BOOK, address_hash)
+
+    async def find_by_hashes(
+        self, organizer: str, address_hashes: Collection[str]
+    ) -> dict[str, tuple[str, Consent]]:
+        return await self._books.find_by_hashes(organizer, _BOOK, address_hashes)
 
     async def page(self, organizer: str, after: str, limit: int) -> list[Follower]:
         """Return up to `limit` followers in the order of their hashes. An empty `after` starts the walk."""

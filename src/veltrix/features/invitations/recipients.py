@@ -16,8 +16,7 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.languages import tag_of
-from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.mail.spec import INVITATIONS
+from veltrix.domain.mail.spec import INVITATIONS, MESSAGES, NEWS
 from veltrix.features.invitations.address_lists import read_people
 from veltrix.features.invitations.answers import InvitationAnswers
 from veltrix.features.invitations.schemas import InvitationsIn, Invitee, LeftOut, LeftOutReason
@@ -160,10 +159,7 @@ class RecipientSelector:
             ]
             await asyncio.sleep(0)
         # Past attendees opted in to news, but may have unsubscribed since.
-        categories = (
-            INVITATIONS,
-            NoticeKind.MESSAGE.spec.category,
-        )
+        categories = (INVITATIONS, MESSAGES, NEWS)
         for index, past_event in enumerate(past_events):
             ids = await self._past_attendees.opted_in_ids(past_event)
             for start in range(0, len(ids), limits.PAST_ATTENDEES_BATCH_SIZE):

@@ -221,6 +221,8 @@ class BounceHandler:
         """
         if notice.kind in (NoticeKind.SIGN_IN, NoticeKind.INVITATION):
             return None
+        if notice.is_news:
+            return notice.recipient
         if notice.is_direct:
             # A direct mail was queued as a task with the number `notice.seq`, which holds the address hash.
             actions = await self.store.actions(after_seq=notice.seq - 1, limit=1)

@@ -23,7 +23,7 @@ from veltrix.ports.system import Clock
 
 _MAIL_FORECAST_MAX_MS: Final = 3_650 * limits.DAY_MS
 
-_MAILING_JOBS: Final = ("invitations", "message")
+_MAILING_JOBS: Final = ("invitations", "message", "news")
 _MAILS_PARAM: Final = QueryParam(
     "mails",
     "How many more you would send.",

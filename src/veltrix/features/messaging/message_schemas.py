@@ -8,7 +8,7 @@ updates. The API shows both as a `MessageOut`.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from enum import StrEnum
 from typing import Annotated, Final
@@ -21,8 +21,10 @@ from veltrix.domain.events.event import Event, TicketType
 from veltrix.domain.events.times import known_or
 from veltrix.domain.languages import canonical_tag
 from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.mail.spec import MESSAGES
 from veltrix.domain.orders.registration import ACTIVE, PaymentState, RegistrationStatus
 from veltrix.domain.rescheduling import shifted_ms
+from veltrix.domain.validation.event import Fault
 from veltrix.formats.formatting.formats import format_iso_local
 from veltrix.foundation.records.store import Record
 from veltrix.foundation.schemas.events import TicketTypeOut
@@ -30,7 +32,7 @@ from veltrix.foundation.schemas.registration_requests import parse_instant
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.web.problems import FieldFault
 from veltrix.ports.notification.notices import NoticeStatus
-from veltrix.ports.notification.previews import Draft, Previews
+from veltrix.ports.notification.previews import Draft
 
 HOUR_MS: Final = 3_600_000
 MISSED: Final = "missed"
@@ -119,6 +121,14 @@ class MessageIn(msgspec.Struct, forbid_unknown_fields=True):
     dates: MessageDates | UnsetType = UNSET
 
 
+class NewsAudience(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Who gets news. A person who is in several of these groups gets one mail."""
+
+    followers: bool = False
+    attendees: bool = False
+    membership_lists: Annotated[tuple[_Short, ...], Meta(max_length=limits.NEWS_LISTS_MAX)] = ()
+
+
 class Message(msgspec.Struct):
     """A stored message with its sending state."""
 
@@ -146,6 +156,12 @@ class Message(msgspec.Struct):
     """
     shift_minutes: int = 0
     """The event's `Moves.shift_minutes` when the message was last saved."""
+    category: str = MESSAGES
+    """What the recipients unsubscribe from."""
+    audience: NewsAudience = NewsAudience()
+    """The recipients of news, which is a message without an event."""
+    presented_events: tuple[str, ...] = ()
+    """The ids of the events that news presents."""
 
     def send_for(self, event: Event) -> Send | None:
         """Return the sending time, moved like the event since the message was saved."""
@@ -280,12 +296,12 @@ def shifted_send(send: Send, shift: timedelta, zone: str) -> Send:
     return msgspec.structs.replace(send, time=format_iso_local(shifted_ms(at_ms, shift, zone), zone))
 
 
-def message_due_ms(send: Send, event: Event) -> int:
-    """When a message is due, in ms since the epoch; 0 means immediately."""
+def message_due_ms(send: Send, event: Event | None) -> int:
+    """When a message is due, in ms since the epoch; 0 means immediately. News has no event."""
     hours_ms = (send.hours or 0) * HOUR_MS
-    if send.when is When.BEFORE_START:
+    if event and send.when is When.BEFORE_START:
         return known_or(event.spec.starts_ms(), event.spec.effective_end_ms()) - hours_ms
-    if send.when is When.AFTER_END:
+    if event and send.when is When.AFTER_END:
         return event.spec.effective_end_ms() + hours_ms
     return (parse_instant(send.time or "") or 0) if send.when is When.AT else 0
 
@@ -323,7 +339,9 @@ def message_drafts(texts: Mapping[str, MessageWords]) -> list[Draft]:
     ]
 
 
-def validate_message_texts(previews: Previews, texts: Mapping[str, MessageWords]) -> Iterator[FieldFault]:
+def validate_message_texts(
+    find_faults: Callable[[Draft], list[Fault]], texts: Mapping[str, MessageWords]
+) -> Iterator[FieldFault]:
     for locale, draft in zip(texts, message_drafts(texts), strict=True):
         # A JSON Pointer (RFC 6901) escapes "~" and "/".
         pointer = f"/texts/{locale.replace('~', '~0').replace('/', '~1')}"
@@ -331,16 +349,18 @@ def validate_message_texts(previews: Previews, texts: Mapping[str, MessageWords]
             if not value.strip():
                 yield FieldFault(f"{pointer}/{name}", "blank")
         if draft.subject.strip() and draft.text.strip():
-            for fault in previews.message_faults(draft):
+            for fault in find_faults(draft):
                 field_pointer = pointer if fault.field == "locale" else f"{pointer}/{fault.field}"
                 yield FieldFault(field_pointer, fault.code, fault.params)
 
 
-def validate_send_time(send: Send | None, event: Event, now_ms: int) -> Iterator[FieldFault]:
+def validate_send_time(send: Send | None, event: Event | None, now_ms: int) -> Iterator[FieldFault]:
     if send is None or send.when is When.NOW:
         return
     if send.when is When.AT and parse_instant(send.time or "") is None:
         yield FieldFault("/send/time", "no_time" if send.time else "missing")
+    elif send.when is not When.AT and event is None:
+        yield FieldFault("/send/when", "wrong_value", {"expected": f"{When.NOW}, {When.AT}"})
     elif send.when is not When.AT and send.hours is None:
         yield FieldFault("/send/hours", "missing")
     elif message_due_ms(send, event) <= now_ms:

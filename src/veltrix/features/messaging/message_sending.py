@@ -70,7 +70,7 @@ MESSAGE_RECHECK_S: Final = 600.0  # how often a scheduled message checks whether
 
 KIND: Final = "message"
 """The name under which messages and their jobs are stored."""
-_PAUSE_MS: Final = 1_000
+PAUSE_MS: Final = 1_000
 """The time between two batches, and between two checks whether the message has been saved."""
 _READS_BETWEEN_YIELDS: Final = 20
 _SAVE_POLLS_MAX: Final = 60
@@ -106,6 +106,8 @@ class MessageProgress(msgspec.Struct, omit_defaults=True):
 
     Each date is an event of its own, so these are event ids.
     """
+    last_recipient: str = ""
+    """For news, the position of the last recipient handled."""
 
 
 _Context = JobContext[MessageParams, MessageProgress]
@@ -236,7 +238,7 @@ class MessageSender:
         params = context.params
         record = await self.records.get(context.organizer, params.message)
         if record is None or record.value.turn < params.turn:
-            return self._wait_until_saved(context)
+            return self.wait_until_saved(context)
         if record.value.turn > params.turn:  # the message was edited after this job was started
             return Step.DONE
         event = (await self._event_cache.find(context.event)).event
@@ -245,16 +247,16 @@ class MessageSender:
         if record.value.status is not MessageStatus.SENDING:
             return Step.DONE
         if record.value.body.earlier and _is_cancelled_since(record.value, event):
-            return await self._finish(record, "cancelled")
+            return await self.finish(record, "cancelled")
         waits_for_earlier_message, held_back_change_ms = False, 0
         if barrier:
             waits_for_earlier_message, held_back_change_ms = await self._check_barriers(
                 context.organizer, barrier
             )
         if waits_for_earlier_message:
-            wait_ms = _PAUSE_MS
+            wait_ms = PAUSE_MS
         else:
-            wait_ms = await self._backlog_wait_ms(context, is_awaited=held_back_change_ms > 0)
+            wait_ms = await self.backlog_wait_ms(context, is_awaited=held_back_change_ms > 0)
         if wait_ms:
             # Count the registrations early, so that the API can report them as waiting.
             if not (context.job.total or record.value.body.earlier):
@@ -287,12 +289,12 @@ class MessageSender:
                         changes_ms.append(min(event.changed_ms, self._ports.clock.now_ms()))
         return waits_for_earlier_message, min(changes_ms, default=0)
 
-    def _wait_until_saved(self, context: _Context) -> NextStep:
+    def wait_until_saved(self, context: _Context) -> NextStep:
         """Poll for a message that is still being saved. Give up eventually, in case that process died."""
         context.progress.polls += 1
         if context.progress.polls >= _SAVE_POLLS_MAX:
             return Step.DONE
-        return At(self._ports.clock.now_ms() + _PAUSE_MS)
+        return At(self._ports.clock.now_ms() + PAUSE_MS)
 
     async def _begin(
         self, context: _Context, record: Record[Message], event: Event, barrier: Barrier | None
@@ -311,27 +313,42 @@ class MessageSender:
         # An immediate message got its barrier when it was saved, so a later cancellation waits for it.
         precedes_cancellation = barrier is not None and send.when is When.NOW
         if not precedes_cancellation and _is_cancelled_since(message, event):
-            return await self._finish(record, "cancelled")
+            return await self.finish(record, "cancelled")
         if send.when is When.BEFORE_START and event.spec.has_begun(now_ms):
-            return await self._finish(record, "late")
+            return await self.finish(record, "late")
         if message.is_missed(event):
             return Step.DONE if await self.records.change(record, message.as_missed()) else At(now_ms)
         if due_ms > now_ms:
             if barrier is not None:  # the event was moved after an interrupted step
                 await self._barriers.remove(context.organizer, context.id)
             return At(self._next_check_ms(due_ms))
-        text_action_number = await self._queue_text(record, event)
+        return await self.start_sending(record, self._content(record, event))
+
+    async def start_sending(self, record: Record[Message], content: MessageContent) -> NextStep:
+        """Store the encrypted text in an admin action, and mark the message as being sent."""
+        organizer, now_ms = record.document.organizer, self._ports.clock.now_ms()
+        payload = encrypt_secret(
+            msgspec.msgpack.encode(content),
+            self._notification.secret_key,
+            self._random_bytes.token(NONCE_BYTES),
+            organizer,
+            AdminActionKind.MESSAGE,
+        )
+        # A repeated step has the same key, and therefore gets the same action.
+        idempotency_key = f"{record.id} {record.document.version}"
+        text_action_number = await self.queue_action(
+            organizer, NoticeFilter(event=record.document.event), payload=payload, request=idempotency_key
+        )
         sending = msgspec.structs.replace(
-            message, status=MessageStatus.SENDING, number=text_action_number, began_ms=now_ms
+            record.value, status=MessageStatus.SENDING, number=text_action_number, began_ms=now_ms
         )
         if await self.records.change(record, sending) is None:  # somebody changed or stopped it meanwhile
-            current = await self.records.get(event.organizer, record.id)
+            current = await self.records.get(organizer, record.id)
             if current is None or current.value.number != text_action_number:
                 await self._notification.notification_settings.forget_payload(text_action_number)
         return At(now_ms)
 
-    async def _queue_text(self, record: Record[Message], event: Event) -> int:
-        """Store the encrypted text in an admin action, and return the action's number."""
+    def _content(self, record: Record[Message], event: Event) -> MessageContent:
         body = record.value.body
         drafts = message_drafts(body.texts)
         if body.earlier:
@@ -340,19 +357,8 @@ class MessageSender:
             ]
         texts = tuple(MessageText(draft.locale, draft.subject, draft.text) for draft in drafts)
         before_start = body.send is not None and body.send.when is When.BEFORE_START
-        content = MessageContent(texts, expires_ms=known_or(event.spec.starts_ms(), 0) if before_start else 0)
-        payload = encrypt_secret(
-            msgspec.msgpack.encode(content),
-            self._notification.secret_key,
-            self._random_bytes.token(NONCE_BYTES),
-            event.organizer,
-            AdminActionKind.MESSAGE,
-        )
-        # A repeated step has the same key, and therefore gets the same action.
-        idempotency_key = f"{record.id} {record.document.version}"
-        return await self._queue_action(
-            event, NoticeFilter(event=event.id), payload=payload, request=idempotency_key
-        )
+        expires_ms = known_or(event.spec.starts_ms(), 0) if before_start else 0
+        return MessageContent(texts, expires_ms, record.value.category)
 
     async def _registration_ids(self, event: Event, message: Message) -> Sequence[str]:
         return await select_registration_ids(
@@ -405,21 +411,21 @@ class MessageSender:
         if message.body.pinned:
             await self.pins.pin(record.id, event, pin_recipients)
         notice_filter = NoticeFilter(event=event.id, ids=tuple(registration_ids))
-        progress.last_action = await self._queue_action(
-            event,
+        progress.last_action = await self.queue_action(
+            event.organizer,
             notice_filter,
             target=str(message.number),
             addresses=tuple(recipients),
             created_ms=created_ms,
         )
         progress.portion = min(2 * batch_size, limits.MESSAGE_PORTION_MAX)
-        return At(self._ports.clock.now_ms() + _PAUSE_MS)
+        return At(self._ports.clock.now_ms() + PAUSE_MS)
 
     async def _next_date(self, context: _Context, record: Record[Message]) -> NextStep:
         """Continue with the next date of a recurring event, or finish if none is left."""
         progress = context.progress
         if len(progress.dates) <= 1:
-            return await self._finish(record)
+            return await self.finish(record)
         progress.dates, progress.last_arrival = progress.dates[1:], UNSET
         return Step.CONTINUE
 
@@ -433,7 +439,7 @@ class MessageSender:
         past_events = await self.past_attendees.load_events(context.key, event, message.body.earlier or ())
         event_index = progress.event_index
         if event_index == len(past_events):
-            return await self._finish(record)
+            return await self.finish(record)
         opted_in_ids = await self.past_attendees.opted_in_ids(past_events[event_index])
         start = await self._first_after(opted_in_ids, progress.last_arrival)
         batch = opted_in_ids[start : start + (progress.portion or limits.MESSAGE_PORTION_MIN)]
@@ -457,13 +463,13 @@ class MessageSender:
                 ids=tuple(registration.id for registration in registrations),
             )
             recipients = tuple(registration.person for registration in registrations)
-            progress.last_action = await self._queue_action(
-                event, notice_filter, target=str(message.number), addresses=recipients
+            progress.last_action = await self.queue_action(
+                event.organizer, notice_filter, target=str(message.number), addresses=recipients
             )
         progress.portion = min(2 * len(batch), limits.MESSAGE_PORTION_MAX)
-        return At(self._ports.clock.now_ms() + _PAUSE_MS)
+        return At(self._ports.clock.now_ms() + PAUSE_MS)
 
-    async def _finish(self, record: Record[Message], stop_reason: str = "") -> NextStep:
+    async def finish(self, record: Record[Message], stop_reason: str = "") -> NextStep:
         """Mark the message as sent or stopped, with the number of its recipients."""
         message = record.value
         now_ms = self._ports.clock.now_ms()
@@ -478,7 +484,7 @@ class MessageSender:
         # `change` returns None after a concurrent write. The step is then repeated.
         return Step.DONE if await self.records.change(record, ended) else At(now_ms)
 
-    async def _backlog_wait_ms(self, context: _Context, *, is_awaited: bool) -> int:
+    async def backlog_wait_ms(self, context: _Context, *, is_awaited: bool) -> int:
         """Return how long to wait before the next batch, and adjust the batch size.
 
         `is_awaited` means that an event change is waiting for this message. The job then uses the largest
@@ -487,7 +493,7 @@ class MessageSender:
         progress = context.progress
         if is_awaited:
             progress.portion = limits.MESSAGE_PORTION_MAX
-            return 0 if await self.backlog.is_executed(progress.last_action) else _PAUSE_MS
+            return 0 if await self.backlog.is_executed(progress.last_action) else PAUSE_MS
         wait_ms = await self.backlog.wait_ms(context.organizer, NoticeKind.MESSAGE, progress.last_action)
         if wait_ms and progress.portion:  # a slow mail server gets smaller batches
             progress.portion = max(progress.portion // 2, limits.MESSAGE_PORTION_MIN)
@@ -508,9 +514,9 @@ class MessageSender:
                 low = middle + 1
         return low
 
-    async def _queue_action(
+    async def queue_action(
         self,
-        event: Event,
+        organizer: str,
         notice_filter: NoticeFilter,
         target: str = "",
         addresses: tuple[str, ...] = (),
@@ -522,10 +528,10 @@ class MessageSender:
         """Queue an admin action for a message, and return its number.
 
         For a batch, `target` is the number of the action that stores the text, and `addresses` identifies one
-        recipient for each registration id in `notice_filter`.
+        recipient for each id in `notice_filter`.
         """
         action = AdminAction(
-            AdminActionKind.MESSAGE, event.organizer, created_ms or self._ports.clock.now_ms(),
+            AdminActionKind.MESSAGE, organizer, created_ms or self._ports.clock.now_ms(),
             notice_filter, target, addresses, payload, KIND, request=request,
         )  # fmt: skip
         return await self._notification.notification_settings.add_action(action)

@@ -2,16 +2,12 @@
 
 A message is a draft until it has a sending time, and can be edited until that time. A background job
 (`MessageSender`) then queues one mail per recipient, and marks the message as sent.
-
-When sending begins, the job sets `Message.number`. The notification service tracks the mails under the key
-(`MESSAGE_PARTITION`, that number), which is how the handlers here count deliveries.
 """
 
 from __future__ import annotations
 
-import hashlib
-import re
 from dataclasses import replace
+from functools import partial
 from typing import Annotated, Final
 
 import msgspec
@@ -20,8 +16,11 @@ from msgspec import UNSET, Meta
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
+from veltrix.domain.mail.spec import MESSAGES as MESSAGES_CATEGORY
+from veltrix.domain.mail.spec import NEWS
 from veltrix.domain.rules_versions import Since
 from veltrix.features.messaging.mail_templates import send_test_mail
+from veltrix.features.messaging.message_editor import MessageEditor, message_headers
 from veltrix.features.messaging.message_schemas import (
     Group,
     Message,
@@ -32,7 +31,6 @@ from veltrix.features.messaging.message_schemas import (
     MessageStatus,
     MessageView,
     Texts,
-    deliveries_out,
     message_drafts,
     message_out,
     recipient_filter,
@@ -47,35 +45,28 @@ from veltrix.features.registrations.selections import needs_journal_rules, peopl
 from veltrix.formats.formatting.email_addresses import mailable_email
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.commands.settings import LiveSettings
-from veltrix.foundation.commands.submitter import CommandSubmitter, canonical_json
+from veltrix.foundation.commands.submitter import CommandSubmitter
 from veltrix.foundation.records.brandings import BrandingStore
 from veltrix.foundation.records.presentations import PresentationStore
 from veltrix.foundation.records.store import Record
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.schemas.registration_requests import check_email
-from veltrix.foundation.web.cursors import encode_cursor, match_cursor, page_size
-from veltrix.foundation.web.headers import etag
 from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.operations import CURSOR, LIMIT, MESSAGES, Idempotency, Operation
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import Created, HttpRequest, JsonResponse, json_response
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
 from veltrix.ports.notification.previews import MailPreview, Previews, Reader
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import NotificationPorts, Ports
 
-MESSAGE_ID_PREFIX: Final = "msg_"
 _CREATE_ROUTE: Final = "POST /v1/events/{event}/messages"
-_CURSOR_POSITION: Final = re.compile(r"(\d{1,18})\.(msg_[0-9a-f]{32})")
-"""The creation time in ms and the id of the last message on the previous page."""
 _EXAMPLE: Final = {
     "to": {"payment": "due"},
     "texts": {"en": {"subject": "Please pay: {{ title }}", "text": "Hello {{ name }},\n\n{{ link }}"}},
     "send": {"when": "before_start", "hours": 48},
 }
-_EDITABLE_STATUSES: Final = frozenset({MessageStatus.DRAFT, MessageStatus.SCHEDULED})
 
 
 class MessagePreviewBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -132,7 +123,7 @@ class MessageOperations:
         self._previews = previews
         self._people = people
         self._sender = sender
-        self._records = sender.records
+        self._editor = MessageEditor(ports.clock, submitter, notification, sender)
 
     @Operation(
         "POST",
@@ -152,28 +143,9 @@ class MessageOperations:
         self, request: HttpRequest, body: MessageIn, cached_event: CachedEvent
     ) -> Created[MessageView]:
         """Save a message, and schedule it if it has a time."""
-        body_hash = hashlib.blake2b(canonical_json(body), digest_size=16).hexdigest()
         event = cached_event.event
-        request_identity = self._submitter.request_identity(
-            request, f"{_CREATE_ROUTE} {cached_event.event.id}"
-        )
-        # The id derives from the Idempotency-Key, so a repeated request finds the message that it created.
-        message_id = MESSAGE_ID_PREFIX + request_id(event.organizer, request_identity).partition("_")[2]
-        if await self._records.get(event.organizer, message_id) is None:
-            message = await self._validate_and_schedule(
-                request, cached_event, message_id, Message(body, changed_ms=0, request=body_hash)
-            )
-            limit = limits.MESSAGES_PER_EVENT_MAX
-            if len(await self._records.page(event.organizer, limit, event=event.id)) == limit:
-                raise Problem("too_many_messages", params={"most": limit})
-            await self._records.add(
-                self._records.new(
-                    event.organizer, message_id, message, message.changed_ms, event=event.id, about=event.id
-                )
-            )
-        record = await self._load(request, message_id)
-        if record.value.request != body_hash:  # the same Idempotency-Key with another body
-            raise Problem("key_reused")
+        prepare = partial(self._validate_and_schedule, request, cached_event)
+        record = await self._editor.create(request, f"{_CREATE_ROUTE} {event.id}", body, body, prepare)
         return await self._response(record, event, 201)
 
     @Operation(
@@ -188,15 +160,7 @@ class MessageOperations:
         problems=("unknown_event", "bad_cursor"),
     )
     async def list_messages(self, query: Query, event: Event) -> MessagePage:
-        limit = page_size(query)
-        position = match_cursor(query, "messages", event.id, _CURSOR_POSITION)
-        before = None if position is None else (int(position[1]), position[2])
-        records = await self._records.page(event.organizer, limit + 1, event=event.id, before=before)
-        last = records[limit - 1].document if len(records) > limit else None
-        next_cursor = (
-            None if last is None else encode_cursor("messages", event.id, f"{last.created_ms}.{last.id}")
-        )
-        page = [await self._sender.sync_with_job(record) for record in records[:limit]]
+        page, next_cursor = await self._editor.page(event.organizer, event.id, query)
         return MessagePage([await self._message_out(record, event) for record in page], next_cursor)
 
     @Operation(
@@ -211,7 +175,7 @@ class MessageOperations:
         problems=("unknown_event", "unknown_message"),
     )
     async def read(self, request: HttpRequest, event: Event) -> JsonResponse[MessageView]:
-        return await self._response(await self._sender.sync_with_job(await self._load(request)), event)
+        return await self._response(await self._editor.read(request), event)
 
     @Operation(
         "PUT",
@@ -231,16 +195,9 @@ class MessageOperations:
         self, request: HttpRequest, body: MessageIn, cached_event: CachedEvent
     ) -> JsonResponse[MessageView]:
         """Replace a draft or a scheduled message."""
-        record = await self._load_if_match(request)
-        if record.value.status not in _EDITABLE_STATUSES:
-            raise Problem("message_sent")
-        # `turn` is the message's revision. The job of an older revision sends nothing.
-        changed = msgspec.structs.replace(record.value, body=body, turn=record.value.turn + 1, job="")
-        message = await self._validate_and_schedule(request, cached_event, record.id, changed)
-        saved = await self._records.change(record, message)
-        if saved is None:
-            raise Problem("overloaded").retry_after(1)  # it was just changed, or is being sent
-        await self._sender.stop(record)  # the job of the previous revision
+        saved = await self._editor.change(
+            request, body, partial(self._validate_and_schedule, request, cached_event)
+        )
         return await self._response(saved, cached_event.event)
 
     @Operation(
@@ -256,29 +213,7 @@ class MessageOperations:
         problems=("unknown_event", "unknown_message"),
     )
     async def stop(self, request: HttpRequest, event: Event) -> None:
-        """Stop a message that is being sent; delete a message in any other state."""
-        record = await self._load_if_match(request)
-        status_counts = await self._notification.deliveries.statuses(MESSAGE_PARTITION, record.value.number)
-        waiting_mails = deliveries_out(status_counts).waiting
-        status = record.value.status
-        # SENT only means that all mails are queued. Those that still wait can be stopped.
-        is_sending = status is MessageStatus.SENDING or (status is MessageStatus.SENT and waiting_mails > 0)
-        if not is_sending:
-            # Mark the message as stopped before deleting it, so that its job cannot begin sending.
-            stopped = msgspec.structs.replace(record.value, status=MessageStatus.STOPPED)
-            if await self._records.change(record, stopped) is None:
-                raise Problem("overloaded").retry_after(1)
-            await self._sender.stop(record)
-            await self._records.remove(event.organizer, record.id)
-            return
-        now_ms = self._ports.clock.now_ms()
-        recipient_count = sum(status_counts.values())
-        stopped = msgspec.structs.replace(
-            record.value, status=MessageStatus.STOPPED, ended_ms=now_ms, people=recipient_count
-        )
-        if await self._records.change(record, stopped) is None:
-            raise Problem("overloaded").retry_after(1)
-        await self._sender.stop(record)
+        await self._editor.stop(request)
 
     @Operation(
         "POST",
@@ -419,8 +354,10 @@ class MessageOperations:
         )
         status = MessageStatus.DRAFT if body.send is None else MessageStatus.SCHEDULED
         cancelled = cached_event.event.status is EventStatus.CANCELLED
+        is_news = body.earlier and await self._submitter.gateway.has_rules(cached_event.partition, Since.NEWS)
         message = msgspec.structs.replace(
             message,
+            category=NEWS if is_news else MESSAGES_CATEGORY,
             status=status,
             changed_ms=now_ms,
             after_cancellation=cancelled,
@@ -431,7 +368,7 @@ class MessageOperations:
 
     def _validate(self, event: Event, texts: Texts, to: Group, *other_faults: FieldFault) -> None:
         """Raise `Problem` if the texts or the recipient filter are invalid, or further faults are given."""
-        faults = [*validate_message_texts(self._previews, texts), *other_faults]
+        faults = [*validate_message_texts(self._previews.message_faults, texts), *other_faults]
         try:
             people_query(self._links.signer, event, to)
         except Problem as problem:
@@ -442,44 +379,13 @@ class MessageOperations:
         if faults:
             raise invalid_body(*faults)
 
-    async def _load_if_match(self, request: HttpRequest) -> Record[Message]:
-        """Load the message and check the If-Match header. Raises `Problem`."""
-        record = await self._load(request)
-        accepted_versions = request.if_match()
-        if accepted_versions is not None and record.document.version not in accepted_versions:
-            raise Problem("precondition_failed")
-        return record
-
-    async def _load(self, request: HttpRequest, message_id: str = "") -> Record[Message]:
-        record = await self._records.get(
-            request.organizer_key.organizer, message_id or request.params["message"]
-        )
-        if record is None or record.document.event != request.params["event"]:
-            raise Problem("unknown_message")
-        return record
-
     async def _message_out(self, record: Record[Message], event: Event) -> MessageOut:
-        body = message_out(record, event)
-        action_number = record.value.number
-        if action_number:
-            body.unsent = await self._notification.deliveries.unsent_count(MESSAGE_PARTITION, action_number)
-        return body
+        return msgspec.structs.replace(message_out(record, event), unsent=await self._editor.unsent(record))
 
     async def _response(
         self, record: Record[Message], event: Event, status: int = 200
     ) -> JsonResponse[MessageView]:
-        action_number = record.value.number
-        status_counts = (
-            await self._notification.deliveries.statuses(MESSAGE_PARTITION, action_number)
-            if action_number
-            else {}
-        )
         body = await self._message_out(record, event)
-        # The stored recipient count is 0 until sending ends, so count the mails that are queued so far.
-        body.people = max(body.people, sum(status_counts.values()))
-        deliveries = deliveries_out(status_counts, body.unsent)
-        deliveries.waiting += await self._sender.count_unqueued(record)
-        headers = [(b"etag", etag(record.document.version))]
-        if status == 201:
-            headers.append((b"location", f"/v1/events/{event.id}/messages/{record.id}".encode()))
+        body.people, deliveries = await self._editor.deliveries(record, body.unsent)
+        headers = message_headers(record, f"/v1/events/{event.id}/messages", status)
         return json_response(MessageView(body, deliveries), status, headers)

@@ -20,7 +20,7 @@ from cachetools import LRUCache
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, QuestionKind
-from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.mail.spec import MESSAGES, NEWS
 from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.features.messaging.suppressions import suppressed_categories
 from veltrix.formats.encoding.encryption import AddressHashes
@@ -179,14 +179,14 @@ class PastAttendees:
         return bool(await self._queries.registrations(query, after=-1, limit=1))
 
     async def _deliverable_hashes(self, organizer: str, contacts: Sequence[OptedInContact]) -> set[str]:
-        """The hashes of the addresses that have not bounced and are not suppressed for messages."""
+        """The hashes of the addresses that have not bounced and are not suppressed for news."""
         # Suppressions are stored per organizer, under the hash of the first (canonical) spelling.
         addresses = [self._hashes.of(organizer, stored_email_forms(contact.email)[0]) for contact in contacts]
         suppressed = await suppressed_categories(self._notification, organizer, addresses)
         return {
             address
             for address, categories in zip(addresses, suppressed, strict=True)
-            if NoticeKind.MESSAGE.spec.category not in categories
+            if categories.isdisjoint((MESSAGES, NEWS))
         }
 
 

@@ -18,7 +18,7 @@ from msgspec import Meta
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.mail.spec import CATEGORIES, INVITATIONS
+from veltrix.domain.mail.spec import OPTIONAL_CATEGORIES
 from veltrix.features.messaging.lifted_suppressions import LiftedSuppressions
 from veltrix.formats.encoding.encryption import AddressHashes
 from veltrix.formats.formatting.email_addresses import stored_email_forms
@@ -34,7 +34,7 @@ from veltrix.ports.notification.settings import EVERY_CATEGORY, USER_CHOSEN_REAS
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 
-SUPPRESSION_CATEGORIES: Final = (EVERY_CATEGORY, *CATEGORIES, INVITATIONS)
+SUPPRESSION_CATEGORIES: Final = (EVERY_CATEGORY, *OPTIONAL_CATEGORIES)
 
 
 class SuppressBody(msgspec.Struct, forbid_unknown_fields=True):

@@ -13,6 +13,7 @@ import msgspec
 
 from veltrix.domain.events.event import Event
 from veltrix.domain.rescheduling import time_between
+from veltrix.features.messaging.message_editor import MESSAGE_ID_PREFIX
 from veltrix.features.messaging.message_schemas import (
     Message,
     MessageIn,
@@ -23,7 +24,6 @@ from veltrix.features.messaging.message_schemas import (
     shifted_send,
 )
 from veltrix.features.messaging.message_sending import MessageSender
-from veltrix.features.messaging.messages import MESSAGE_ID_PREFIX
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.records.store import Record
 from veltrix.ports.access import ApiKey

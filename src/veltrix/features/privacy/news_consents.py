@@ -1,4 +1,4 @@
-"""Withdraws the consent to news in the registrations of people who have unsubscribed from messages.
+"""Withdraws the consent to news in the orders of people who have unsubscribed from news or messages.
 
 An unsubscription stores only an organizer-wide hash of the address, by which no registration can be found. A
 background "review" therefore reads all registrations of the events that ask for this consent, and compares
@@ -15,7 +15,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.commands import RemoveAttendee
 from veltrix.domain.credentials import Signer
-from veltrix.domain.mail.spec import MESSAGES
+from veltrix.domain.mail.spec import MESSAGES, NEWS
 from veltrix.domain.orders.payloads import payload_of
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.values import replace
@@ -36,7 +36,7 @@ from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.web.problems import Problem
 from veltrix.ports.errors import PortError
 from veltrix.ports.event_query import EventOrder, EventQuery, EventTrait
-from veltrix.ports.notification.settings import Reason
+from veltrix.ports.notification.settings import Reason, Suppression
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import NotificationPorts, Ports
 
@@ -136,8 +136,7 @@ class NewsConsents:
         for order, contact, addresses in consenting:
             suppressed_addresses = [address for address in addresses if (organizer, address) in suppressed]
             for suppression in await suppressions_of(self._notification, organizer, suppressed_addresses):
-                is_withdrawal = (suppression.category, suppression.reason) == (MESSAGES, Reason.UNSUBSCRIBE)
-                if is_withdrawal and suppression.created_ms >= _consented_ms(order, contact):
+                if withdraws_consent(suppression) and suppression.created_ms >= _consented_ms(order, contact):
                     withdraw_consent(contact, NEWS_QUESTION, format_timestamp(suppression.created_ms))
                     await self.save_withdrawal(order, contact)
 
@@ -153,6 +152,10 @@ class NewsConsents:
             command = replace(command, withdraws_consent=msgspec.UNSET)  # only the fact's reason differs
         if not await self._commands.submit_one(cached_event, command, order.version):
             raise Problem("overloaded")  # changed concurrently; the step is retried
+
+
+def withdraws_consent(suppression: Suppression) -> bool:
+    return suppression.reason is Reason.UNSUBSCRIBE and suppression.category in (MESSAGES, NEWS)
 
 
 def _consented_ms(order: Registration, contact: Person) -> int:

@@ -11,7 +11,7 @@ All addresses must be in their canonical form (`canonical_email`).
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
 from typing import Final, Generic, TypeVar
 
 from veltrix.domain.credentials import Signer
@@ -46,6 +46,18 @@ class AddressBooks(Generic[T]):
         """Like `get`, for callers that know only the organizer's keyed hash of the address."""
         found = await self._find(organizer, book, address_hash)
         return None if found is None else found[1]
+
+    async def find_by_hashes(
+        self, organizer: str, book: str, address_hashes: Collection[str]
+    ) -> dict[str, tuple[str, T]]:
+        """Return the address and value of each hash that is in the book, reading each block once."""
+        found = {}
+        for block_id in sorted({_block_id(book, address_hash) for address_hash in address_hashes}):
+            record = await self._records.get(organizer, block_id)
+            for address, value in ({} if record is None else record.value).items():
+                if (address_hash := self._hashes.of(organizer, address)) in address_hashes:
+                    found[address_hash] = address, value
+        return found
 
     async def blocks(self, organizer: str, book: str) -> AsyncIterator[dict[str, T]]:
         """Yield the whole book in parts, in no meaningful order."""
@@ -94,12 +106,7 @@ class AddressBooks(Generic[T]):
             await self._records.remove(organizer, record.id)
 
     async def _find(self, organizer: str, book: str, address_hash: str) -> tuple[str, T] | None:
-        record = await self._records.get(organizer, _block_id(book, address_hash))
-        block = {} if record is None else record.value
-        for address, value in block.items():
-            if self._hashes.of(organizer, address) == address_hash:
-                return address, value
-        return None
+        return (await self.find_by_hashes(organizer, book, {address_hash})).get(address_hash)
 
     async def _update_block(
         self, organizer: str, book: str, block_id: str, addresses: Sequence[str], change: Change[T]

@@ -41,7 +41,7 @@ async def later_suppressions(comparison: Comparison) -> AsyncIterator[LaterChang
             known = await settings.suppressed([(organizer, each.address) for each in page])
             for suppression in page:
                 if suppression.category not in known.get((organizer, suppression.address), ()):
-                    repeat = partial(_suppress, comparison.session, suppression)
+                    repeat = partial(comparison.session.features.mails.unsubscriptions.add, suppression)
                     text = f"suppress an address ({suppression.reason})"
                     origin = Origin(suppression.created_ms)
                     if suppression.reason is Reason.MANUAL:
@@ -66,12 +66,6 @@ async def _suppression_pages(comparison: Comparison, organizer: str) -> AsyncIte
     async for record in later.scan(organizer):
         if await restored.get(organizer, record.id) is None:
             yield [record.value]
-
-
-async def _suppress(session: RestoreSession, suppression: Suppression) -> None:
-    if suppression.reason is Reason.UNSUBSCRIBE:
-        await session.features.mails.news_consents.request_review(suppression.organizer)
-    await session.foundation.notification.notification_settings.suppress([suppression])
 
 
 async def withdrawn_consents(comparison: Comparison) -> AsyncIterator[LaterChange]:

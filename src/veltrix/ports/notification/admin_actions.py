@@ -20,6 +20,7 @@ from typing import Final, Protocol
 from veltrix.domain.circuit_breakers import Target
 from veltrix.domain.identifiers import notice_id
 from veltrix.domain.mail.budget import Usage
+from veltrix.domain.mail.spec import MESSAGES
 from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
 from veltrix.ports.notification.notices import WEBHOOK, Notice, NoticeFilter, NoticeStatus
 
@@ -77,10 +78,23 @@ class AdminActionKind(StrEnum):
 
     The first action has no `target`, and stores the encrypted `MessageContent` in `payload`. Each later
     action adds a batch of recipients: `target` is the first action's number, `addresses` lists the
-    recipients, and `wanted.ids` lists their registrations in the same order.
+    recipients, and `wanted.ids` lists their registrations in the same order. For news, `wanted` has no
+    event, and lists the recipients' sources instead (`news.py`).
     """
     WEBHOOK = "webhook"
     """Post the `RecordChange` in `payload` to an endpoint."""
+
+
+@dataclass(frozen=True, slots=True)
+class PresentedEvent:
+    """An upcoming event as news shows it. `month` and `day` are those of its calendar icon."""
+
+    url: str
+    title: str
+    when: str
+    venue: str
+    month: str
+    day: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +104,7 @@ class MessageText:
     locale: str
     subject: str
     text: str
+    events: tuple[PresentedEvent, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,6 +113,8 @@ class MessageContent:
 
     texts: tuple[MessageText, ...]
     expires_ms: int = 0
+    category: str = MESSAGES
+    """What its recipients unsubscribe from."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -99,7 +99,7 @@ class Notice:
     """The keyed hash of an e-mail address, or an endpoint's id."""
     channel: str
     key_id: str
-    """The id of the key that encrypts the recipient's personal data."""
+    """The id of the key that encrypts the recipient's personal data. For news, the source of the address."""
     created_ms: int
     trace: str = ""
     expires_ms: int | None = None
@@ -140,6 +140,11 @@ class Notice:
     def is_direct(self) -> bool:
         """Whether the notice's mail is stored in the admin action `seq`."""
         return spec_of(self.kind).source is Source.DIRECT
+
+    @property
+    def is_news(self) -> bool:
+        """Whether the notice is a message that belongs to no event (`news.py`)."""
+        return self.kind == NoticeKind.MESSAGE and not self.event
 
     @property
     def is_external(self) -> bool:

@@ -15,6 +15,8 @@ from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.validation.event import Fault
 from veltrix.ports.branding import NO_BRANDING, Branding
+from veltrix.ports.notification.admin_actions import MessageText
+from veltrix.ports.notification.news import NewsReader
 from veltrix.ports.notification.settings import NoticeTemplate
 from veltrix.ports.presentation import NO_PRESENTATION, Presentation
 
@@ -153,6 +155,14 @@ class Previews(Protocol):
         """Render an organizer's message from valid `drafts` for a registration's contact, with dummy links
         and codes.
         """
+        ...
+
+    def news_faults(self, draft: Draft) -> list[Fault]:
+        """Return the validation errors of news, whose only variable is `name`."""
+        ...
+
+    def news(self, text: MessageText, reader: NewsReader, branding: Branding, unsubscribe: str) -> Letter:
+        """Render valid news for one reader."""
         ...
 
     def parse(self, mail: bytes) -> MailPreview:

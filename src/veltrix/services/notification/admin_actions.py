@@ -212,13 +212,14 @@ class AdminActionRunner:
         """Yield the notices for one batch of recipients of an organizer's message to attendees.
 
         An earlier action stores the text, and `target` is that action's number. `wanted.ids` and `addresses`
-        are parallel lists of registration ids and recipients.
+        are parallel lists of sources and recipients. Except for news, a source is a registration's id.
         """
         if action.wanted is None or not action.target.isdecimal():
             return  # this action only stores the message's text
         text_action_seq = int(action.target)
         (text_action,) = await self.notification_settings.actions(text_action_seq - 1, limit=1)
-        for registration_id, recipient in zip(action.wanted.ids, action.addresses, strict=True):
+        is_news = not action.wanted.event
+        for source, recipient in zip(action.wanted.ids, action.addresses, strict=True):
             for channel in self.mail_channels:
                 yield Notice(
                     id=notice_id(
@@ -229,10 +230,11 @@ class AdminActionRunner:
                     partition=MESSAGE_PARTITION,
                     seq=text_action_seq,
                     kind=NoticeKind.MESSAGE.value,
-                    registration=registration_id,
+                    registration="" if is_news else source,
                     recipient=recipient,
                     channel=channel,
-                    key_id=recipient,  # without an address hash, this is an encryption key's id
+                    # A recipient without an address hash is an encryption key's id.
+                    key_id=source if is_news else recipient,
                     created_ms=action.created_ms,
                 )
 

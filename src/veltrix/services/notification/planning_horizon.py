@@ -41,9 +41,8 @@ class PlanningHorizon:
         horizon_ms = min(self.planned_ms, self._fan_outs_ms.get(notice.organizer, self.planned_ms))
         if notice.created_ms <= horizon_ms:
             return False
-        is_ordered = (
-            bool(notice.thread) or notice.kind == NoticeKind.MESSAGE or spec_of(notice.kind).for_payer
-        )
+        is_about_order = notice.kind == NoticeKind.MESSAGE and not notice.is_news
+        is_ordered = bool(notice.thread) or is_about_order or spec_of(notice.kind).for_payer
         # Each claim and each requeue increments `fence`, hence the factor of 2.
         return is_ordered and claimed.fence < 2 * limits.MAIL_ORDER_CLAIMS_MAX
 

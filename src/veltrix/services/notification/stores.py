@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from veltrix.formats.encoding.id_ranges import IdRanges
 from veltrix.ports.notification.admin_actions import ActionExecutor
 from veltrix.ports.notification.channel import WebhookTransport
+from veltrix.ports.notification.news import NewsReaders
 from veltrix.ports.notification.notices import Deliveries
 from veltrix.ports.notification.settings import NotificationSettingsStore
 from veltrix.services.notification.mail_routing import MailRouter
@@ -33,3 +34,5 @@ class NotificationStores:
     """Routes mails through organizers' own mail accounts; None disables such accounts."""
     id_ranges: Callable[[], Awaitable[IdRanges]] = _never_restored
     """Reads the id ranges. Each restore from a backup begins a new range, so that ids stay unique."""
+    news_readers: NewsReaders | None = None
+    """Finds the recipients of news; with None, nobody gets news."""

@@ -61,7 +61,7 @@ async def test_only_consenting_unregistered_people_get_the_message_until_they_un
         assert mails.keys() == {"ada"}
         assert "come to Party: http" in mails["ada"] and f"/e/{harness.event}" in mails["ada"]
         assert "you agreed to it when you registered for Party 2030" in mails["ada"]
-        link = next(word for word in mails["ada"].split() if "/u/acme/message/" in word)
+        link = next(word for word in mails["ada"].split() if "/u/acme/news/" in word)
         one_click = {"content-type": "application/x-www-form-urlencoded"}
         stopped = await platform.public.post(
             link[link.index("/u/") :], content=b"List-Unsubscribe=One-Click", headers=one_click

@@ -194,6 +194,13 @@ async def message_case(platform):
     assert [sent["status"] for sent in (await platform.organizer.get(path)).json()["items"]] == ["sent"]
 
 
+async def news_case(platform):
+    body = {"texts": {"en": {"subject": "Term", "text": "Booking is open."}}, "send": {"when": "now"}}
+    yield platform.organizer.post("/v1/news", json=body | {"to": {"followers": True}})
+    news = (await platform.organizer.get("/v1/news")).json()["items"]
+    assert [sent["status"] for sent in news] == ["sent"]
+
+
 async def invitations_case(platform):
     path = f"/v1/events/{await platform.open_event()}/invitations"
     yield platform.organizer.post(path, json={"addresses": "ada@example.org"})
@@ -265,6 +272,7 @@ CASES_BY_JOB_KIND = {
     "invitation_deletion": invitation_deletion_case,
     "invitations": invitations_case,
     "message": message_case,
+    "news": news_case,
     "series": new_series_case,
     "series-card": pass_offer_case,
     "series-card-likeness": pass_sync_case,

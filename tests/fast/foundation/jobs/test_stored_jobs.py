@@ -109,6 +109,7 @@ STORED_JOBS = {
     ],
     "invitation_deletion": [({}, {})],
     "invitations": [({"first": 1, "last": 300, "remind_before_ms": 5}, {"next_number": 9})],
+    "news": [({"message": "msg_1", "turn": 0}, {"action": 4, "portion": 40, "last_recipient": "0a1"})],
     "message": [
         ({"message": "msg_1", "turn": 0}, {"looks": 1, "after": 0, "action": 4, "portion": 50}),
         ({"message": "msg_1", "turn": 2}, {"place": 1, "after": -1}),

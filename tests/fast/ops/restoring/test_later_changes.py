@@ -15,6 +15,7 @@ import pytest
 from tests.support import access_kinds
 from tests.support.access_kinds import KINDS, REMOVALS, REVOCATIONS, Site
 from tests.support.console.browsing import signed_in
+from tests.support.messaging.news import follow
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import ALL_STORES, RestoredShop
 from tests.support.person_records import Lockers, install_lockers
@@ -423,6 +424,22 @@ async def test_an_unsubscription_is_repeated_although_a_key_has_lifted_it():
         dora = await unsubscribe_and_lift("dora@example.org")
         await running.restore(skip_after_ms=0)
         assert [each["address"] for each in (await site.api("GET", "/suppressions"))["items"]] == [dora]
+
+
+@in_simulated_time
+async def test_a_restore_does_not_bring_back_a_follower_who_has_unsubscribed():
+    async with installation() as running:
+        await follow(running.platform, "ada", "bob")
+        await running.back_up()
+        signer = running.platform.signer
+        token = signer.unsubscribe_token("acme", email_hashes(signer, "acme", "ada@example.org")[0], "news")
+        await running.platform.public.post(f"/u/acme/news/{token}", data={"List-Unsubscribe": "One-Click"})
+        await running.restore(skip_after_ms=0)
+        followers = await running.platform.service.foundation.stores.followers.read("acme")
+        assert followers.keys() == {"bob@example.org"}
+        assert [each["category"] for each in (await running.site.api("GET", "/suppressions"))["items"]] == [
+            "news"
+        ]
 
 
 @in_simulated_time

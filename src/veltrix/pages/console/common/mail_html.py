@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from html.parser import HTMLParser
 from typing import Final
 
@@ -12,6 +13,8 @@ _ALLOWED_TAGS: Final = frozenset(
 )
 _RENAMED: Final = {"a": "u"}
 """Tag replacements: links become underlined text in a preview."""
+_LETTER_FRAME: Final = re.compile(r'\A.*?</h1>|<table [^>]*aria-hidden="true".*?</table>', re.DOTALL)
+"""What precedes a letter's text, and its calendar icons."""
 
 
 class _Simplifier(HTMLParser):
@@ -43,3 +46,8 @@ def mail_body(html: str) -> Markup:
     simplifier.feed(html)
     simplifier.close()
     return Markup("".join(simplifier.parts).strip())  # noqa: S704 - text is escaped, and tags are written anew
+
+
+def letter_body(html: str) -> Markup:
+    """Like `mail_body`, for a mail in the standard layout, whose tables only arrange the text."""
+    return mail_body(re.sub(r"(</?)t(?:able|body|head|[rdh])\b", r"\1div", _LETTER_FRAME.sub("", html)))

@@ -31,7 +31,7 @@ from veltrix.ports.notification.accounts import MailState
 
 REPORTS_PAGE: Final = "/console/reports"
 _EVENT_SECTIONS: Final = ("", "events", "series", "restore")
-_PEOPLE_SECTIONS: Final = ("people", "memberships")
+_PEOPLE_SECTIONS: Final = ("people", "memberships", "news")
 _FINANCE_SECTIONS: Final = ("finances",)
 _TEAM_SECTIONS: Final = ("team", "keys", "changes")
 _SETTINGS_SECTIONS: Final = (
@@ -295,6 +295,7 @@ class Navigation:
         tabs = [self._section_tab(self._text["all_people"]["everybody"], "people")]
         if not self._member.events:
             tabs.append(self._section_tab(self._text["memberships"]["lists"], "memberships"))
+            tabs.append(self._section_tab(self._text["news"]["title"], "news"))
         return tabs
 
     def _team_tabs(self) -> list[Link]:

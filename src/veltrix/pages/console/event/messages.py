@@ -14,9 +14,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
 from urllib.parse import quote, urlencode
-from zoneinfo import ZoneInfo
 
-import msgspec
 from markupsafe import Markup
 
 from veltrix.features.messaging.message_schemas import MessageOut, MessagePage, MessageView, without_donors
@@ -25,16 +23,26 @@ from veltrix.features.registrations.lists import RegistrationPage
 from veltrix.features.registrations.selections import SELECTION_PARAM_NAMES
 from veltrix.features.series.schemas import SeriesDatePage
 from veltrix.formats.formatting.markdown import markdown_to_html
-from veltrix.formats.formatting.number_parsing import parse_count
-from veltrix.formats.formatting.time_parsing import typed_instant
-from veltrix.formats.texts import LANGUAGES, as_message_template, texts
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
-from veltrix.pages.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.pages.console.common.events import languages_of, read_event, summary_of, text_of
-from veltrix.pages.console.common.mail_forecast import mail_forecast
 from veltrix.pages.console.common.mail_html import mail_body
+from veltrix.pages.console.common.message_forms import (
+    SAVING_ACTIONS,
+    add_defaults,
+    confirmation_page,
+    content_fields,
+    delivery_values,
+    faults_by_field,
+    greeting_fields,
+    is_editable,
+    save,
+    send_of,
+    status_badge,
+    stop_or_delete,
+    texts_of,
+)
 from veltrix.pages.console.common.pages import (
     Fields,
     PageGroup,
@@ -56,18 +64,15 @@ from veltrix.pages.console.people.selection import (
     search_orders,
     selection_of,
 )
-from veltrix.pages.kit.parts import Badge, Tone
+from veltrix.pages.kit.parts import Badge
 from veltrix.ports.access import Scope
 
-_HOURS_PER_DAY: Final = 24
 _PREVIEW_RECIPIENTS_MAX: Final = 20  # how many recipients are offered for the preview
 _NAMED_RECIPIENTS_MAX: Final = 3
 _SERIES_MESSAGES_PAST_DAYS: Final = 30  # how long a series lists the messages of a past date
 _SERIES_MESSAGES_DATES_MAX: Final = 100  # the most occurrences whose messages a series lists
 _DEFAULT_DAYS: Final = {"before_start.days": "2", "after_end.days": "1"}
 """The prefilled number of days for sending before the event's start, and after its end."""
-_TONES: Final[dict[str, Tone]] = {"sent": "good", "unsent": "bad", "scheduled": "warn", "sending": "warn"}
-_EDITABLE_STATUSES: Final = ("draft", "scheduled")
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,7 +143,7 @@ class MessagePages(PageGroup):
                 MessageView, f"/v1/events/{event.id}/messages/{quote(original_id, '')}"
             )
             return await _form(visitor, event, fields_of(view.message, event) | {"when": "now"})
-        greetings = {f"text.{locale}": _greeting(locale) for locale in languages_of(visitor, event)}
+        greetings = greeting_fields(languages_of(visitor, event))
         options = {"guests": "1", "dates": visitor.query.get("dates", "")}
         recipients = {} if selection == default_selection(event) else selection
         return await _form(visitor, event, recipients | greetings | options)
@@ -153,17 +158,14 @@ class MessagePages(PageGroup):
         """Show a message's form while it is editable, otherwise its delivery status."""
         event = await read_event(visitor)
         view = await visitor.api.read(MessageView, _path(visitor))
-        status = _status(view.message)
-        if status in _EDITABLE_STATUSES and visitor.api.may(Scope.WRITE):
+        if is_editable(visitor, view.message):
             return await _form(visitor, event, fields_of(view.message, event), message=view.message)
         return visitor.page(
             "message.html",
             event=event,
             summary=await _summary(visitor, event, view.message),
             body=await _sample_body(visitor, event, view.message),
-            counts={name: count for name, count in msgspec.structs.asdict(view.deliveries).items() if count},
-            is_sending=status == "sending" or view.deliveries.waiting > 0,
-            forecast=await mail_forecast(visitor, event.time_zone) if view.deliveries.waiting else "",
+            **await delivery_values(visitor, view, _list_path(visitor), event.time_zone),
         )
 
     @console_form("/events/{event}/messages/{message}", "changeMessage", Scope.WRITE)
@@ -172,19 +174,8 @@ class MessagePages(PageGroup):
         message = (await visitor.api.read(MessageView, _path(visitor))).message
         if fields.get("action") not in ("stop", "delete"):
             return await _handle_form(visitor, fields, message)
-        stopping = fields["action"] == "stop"
-        if not stopping and not has_confirmed(fields):
-            return ask_confirmation(visitor, await read_event(visitor), fields, "delete_message", people=0)
-        # DELETE stops a message once sending has begun, and deletes it before that. Skip the request if
-        # the form is stale, and the effect would not be the one that the member asked for.
-        has_begun = message.status in ("sending", "sent")
-        has_requested_effect = has_begun if stopping else not has_begun
-        if has_requested_effect:
-            await visitor.api.delete(_path(visitor))
-        base = f"/console/events/{visitor.event_id}/messages"
-        if stopping:
-            return visitor.redirect(f"{base}/{message.id}", "message_stopped")
-        return visitor.redirect(base, "deleted")
+        event = await read_event(visitor)
+        return await stop_or_delete(visitor, fields, event, _list_path(visitor), message)
 
 
 async def _handle_form(visitor: Visitor, fields: Fields, message: MessageOut | None) -> HttpResponse:
@@ -207,27 +198,11 @@ async def _handle_form(visitor: Visitor, fields: Fields, message: MessageOut | N
             await visitor.api.post(f"{base}/message-test", test, key=visitor.new_key())
         if action == "send":
             await visitor.api.post(f"{base}/message-preview", {"texts": body["texts"]})  # checks the texts
-        if action not in ("draft", "sure"):
-            return await _form(visitor, event, fields, message=message)
-        if action == "draft":
-            body["send"] = None
-        if message is None:
-            saved = await visitor.api.call(
-                MessageView, "POST", f"{base}/messages", body, key=fields.get("key", "")
-            )
-        else:
-            version_header = {"if-match": f'"{fields["version"]}"'} if fields.get("version") else {}
-            saved = await visitor.api.call(MessageView, "PUT", _path(visitor), body, headers=version_header)
+        if action in SAVING_ACTIONS:
+            return await save(visitor, fields, _list_path(visitor), message, body)
     except Problem as problem:
         return await _form(visitor, event, fields, problem, message=message)
-    is_scheduled = body["send"] and body["send"]["when"] != "now"
-    if action == "draft":
-        success_key = "message_draft"
-    elif is_scheduled:
-        success_key = "message_planned"
-    else:
-        success_key = "message_sent"
-    return visitor.redirect(f"/console/events/{event.id}/messages/{saved.message.id}", success_key)
+    return await _form(visitor, event, fields, message=message)
 
 
 async def _form(
@@ -246,10 +221,6 @@ async def _form(
         preview = await _preview(visitor, event, body["texts"], fields)
     except Problem as error:
         problem = problem or error
-    faults = _by_field(visitor.faults(problem))
-    # An error about the texts as a whole has no input, so it is shown at the first subject.
-    if "texts" in faults and not body["texts"]:
-        faults[f"subject.{languages[0]}"] = visitor.text["messages"]["no_text"]
     # Count the recipients, and choose the wording. The texts under "about" present an approximate count.
     past_audience = await read_past_audience(visitor, event, fields)
     count_texts, recipient_count = visitor.text["messages"], orders.total
@@ -259,12 +230,12 @@ async def _form(
     elif "dates" in body and not problem:
         count_texts = visitor.text["news"]["about"]
         recipient_count = await _count_in_series(visitor, event, body)
-    fields.setdefault("when", "now")
-    fields["key"] = fields.get("key") or visitor.new_key()
+    add_defaults(visitor, fields)
     action = "" if problem else fields.get("action", "")
     if action == "send":
-        return await _confirmation_page(visitor, event, fields, count_texts, recipient_count or 0)
-    fields["email"] = fields.get("email") or visitor.console.sign_ins.profile(visitor.member).email
+        return await confirmation_page(
+            visitor, fields, count_texts, recipient_count or 0, event.time_zone, event=event
+        )
     totals = await summary_of(visitor, event.id)
     filters = await filter_fields(visitor, event, totals.tags, fields)
     # Filters that have no visible input must still be submitted with the form.
@@ -275,7 +246,7 @@ async def _form(
         event=event,
         message=message,
         fields=_DEFAULT_DAYS | fields,
-        faults=faults,
+        faults=faults_by_field(visitor, problem, body["texts"], languages),
         languages=languages,
         filters=filters,
         selection=body["to"],
@@ -295,22 +266,6 @@ async def _form(
 async def _first_recipients(visitor: Visitor, event: EventOut, to: Fields) -> RegistrationPage:
     selection = default_selection(event) | without_donors(to, event.ticket_types)
     return await search_orders(visitor, selection, _PREVIEW_RECIPIENTS_MAX)
-
-
-async def _confirmation_page(
-    visitor: Visitor, event: EventOut, fields: Fields, count_texts: object, count: int
-) -> HttpResponse:
-    return visitor.page(
-        "send_message.html",
-        event=event,
-        fields=fields,
-        sent=[
-            (name, value) for name, value in fields.items() if name not in ("csrf", "key", "lang", "action")
-        ],
-        sizes=count_texts,
-        count=count,
-        forecast=await mail_forecast(visitor, event.time_zone, count) if fields["when"] == "now" else "",
-    )
 
 
 async def _count_in_series(visitor: Visitor, event: EventOut, body: dict[str, Any]) -> int:
@@ -343,19 +298,7 @@ async def _recipients(visitor: Visitor, event: EventOut, selection: Fields, peop
 
 def body_of(visitor: Visitor, fields: Fields, event: EventOut) -> dict[str, Any]:
     """The request body for a message from the fields of its form."""
-    texts = {}
-    for locale in languages_of(visitor, event):
-        subject, text = fields.get(f"subject.{locale}", ""), fields.get(f"text.{locale}", "")
-        if subject.strip() or text.strip() not in ("", _greeting(locale).strip()):
-            texts[locale] = {"subject": subject, "text": text}
-    when = fields.get("when", "now")
-    send: dict[str, Any] = {"when": when}
-    if when == "at":
-        send["time"] = typed_instant(fields.get("time", "")[:40], event.time_zone) or ""
-    elif when != "now":
-        days = parse_count(fields.get(f"{when}.days", ""))
-        # Input that is not a number is passed on, so that it is reported as a validation error.
-        send["hours"] = days * _HOURS_PER_DAY if isinstance(days, int) else days
+    texts, send = texts_of(fields, languages_of(visitor, event)), send_of(fields, event.time_zone)
     recipient_filters = {name: fields[name] for name in SELECTION_PARAM_NAMES if fields.get(name, "").strip()}
     # `guests` also mails the people who have a ticket of their own in somebody else's order.
     body = {"to": recipient_filters, "guests": bool(fields.get("guests")), "texts": texts, "send": send}
@@ -369,28 +312,11 @@ def fields_of(message: MessageOut, event: EventOut) -> Fields:
     """Convert a message to form fields."""
     fields = {**message.to, "guests": "1" if message.guests else ""} | past_event_fields(message.earlier)
     fields |= {"pinned": "1" if message.pinned else "", "dates": message.dates or ""}
-    for locale, words in message.texts.items():
-        fields |= {f"subject.{locale}": words.subject, f"text.{locale}": words.text}
-    if (send := message.send) is None:
-        return fields
-    fields["when"] = send.when
-    if send.time:
-        fields["time"] = (
-            f"{datetime.fromisoformat(send.time).astimezone(ZoneInfo(event.time_zone)):%Y-%m-%dT%H:%M}"
-        )
-    if send.hours is not None:
-        fields[f"{send.when}.days"] = str(send.hours // _HOURS_PER_DAY)
-    return fields
+    return fields | content_fields(message, event.time_zone)
 
 
 def _sending_time(message: MessageOut) -> str:
     return message.sends_at or message.began_at or message.ended_at or message.created_at
-
-
-def _status(message: MessageOut) -> str:
-    """Return the status to display. A message scheduled for now already counts as sending."""
-    is_due = message.status == "scheduled" and message.send is not None and message.send.when == "now"
-    return "sending" if is_due else message.status
 
 
 def _locale(visitor: Visitor, event: EventOut, message: MessageOut) -> str:
@@ -414,7 +340,6 @@ async def _sample_body(visitor: Visitor, event: EventOut, message: MessageOut) -
 
 async def _summary(visitor: Visitor, event: EventOut, message: MessageOut) -> MessageSummary:
     words = message.texts[_locale(visitor, event, message)]
-    status = "unsent" if message.unsent else _status(message)
     if message.earlier:
         recipients = visitor.text["news"]["earlier"]
     else:
@@ -427,31 +352,13 @@ async def _summary(visitor: Visitor, event: EventOut, message: MessageOut) -> Me
         message=message,
         subject=words.subject_with_title(text_of(event.title, visitor)),
         group=recipients,
-        status=Badge(visitor.text["message_status"][status], _TONES.get(status, "plain")),
+        status=status_badge(visitor, message),
         dates=dates,
     )
 
 
-def _greeting(locale: str) -> str:
-    return (
-        as_message_template(texts(locale, "documents")["message"]["greeting"]) if locale in LANGUAGES else ""
-    )
-
-
-def _by_field(faults: dict[str, str]) -> dict[str, str]:
-    """Map validation messages from JSON pointers to form field names."""
-    by_field = {}
-    for pointer, text in faults.items():
-        parts = pointer.removeprefix("query:").strip("/").split("/")
-        if parts[0] != "texts":
-            name = parts[-1]
-        elif len(parts) > 2:  # /texts/en/subject becomes subject.en
-            _, locale, *text_path = parts
-            name = ".".join([*text_path, locale])
-        else:
-            name = "texts"
-        by_field[name] = text
-    return by_field
+def _list_path(visitor: Visitor) -> str:
+    return f"/events/{visitor.event_id}/messages"
 
 
 def _path(visitor: Visitor) -> str:

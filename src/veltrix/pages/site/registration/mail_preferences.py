@@ -18,10 +18,9 @@ import msgspec
 from msgspec import Meta
 
 from veltrix.domain.credentials import Signer
-from veltrix.domain.mail.spec import CATEGORIES, INVITATIONS, MESSAGES
-from veltrix.features.messaging.lifted_suppressions import LiftedSuppressions
+from veltrix.domain.mail.spec import CATEGORIES, MESSAGES, NEWS, OPTIONAL_CATEGORIES
+from veltrix.features.followers.unsubscriptions import Unsubscriptions
 from veltrix.features.messaging.suppressions import address_hashes, suppressions_of
-from veltrix.features.privacy.news_consents import NewsConsents
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.formats.encoding.encryption import AddressHashes
@@ -54,7 +53,6 @@ _FORM_MEDIA_TYPES: Final = ("application/x-www-form-urlencoded", "multipart/form
 _ONE_CLICK: Final = b"One-Click"
 _ONE_CLICK_FIELD: Final = b"List-Unsubscribe"
 STOP, RECEIVE = "stop", "receive"
-_OPTIONAL_CATEGORIES: Final = (*CATEGORIES, INVITATIONS)
 
 
 class Preferences(msgspec.Struct, forbid_unknown_fields=True):
@@ -74,7 +72,7 @@ def _preferences_page(method: str, path: str, name: str, open_to: Audience) -> O
 
 
 class MailPreferencePages:
-    def __init__(  # noqa: PLR0913, PLR0917 - one for each dependency
+    def __init__(
         self,
         vault: Vault,
         clock: Clock,
@@ -85,10 +83,8 @@ class MailPreferencePages:
         pages: Pages,
         registrations: RegistrationOperations,
         tickets: ResendTicketsOperations,
-        news_consents: NewsConsents,
-        lifted: LiftedSuppressions,
+        unsubscriptions: Unsubscriptions,
     ) -> None:
-        self._lifted = lifted
         self._vault = vault
         self._clock = clock
         self._settings = settings
@@ -98,7 +94,7 @@ class MailPreferencePages:
         self._pages = pages
         self._registrations = registrations
         self._tickets = tickets
-        self._news_consents = news_consents
+        self._unsubscriptions = unsubscriptions
 
     @_preferences_page("GET", _UNSUBSCRIBE_ROUTE, "unsubscribePage", Audience.SUBSCRIBER)
     async def show_by_token(self, request: HttpRequest) -> HttpResponse:
@@ -187,7 +183,7 @@ class MailPreferencePages:
         """The organizer and address hash of an unsubscribe link. Raises `Problem` unknown_choice."""
         organizer, category = request.params["organizer"], request.params["category"]
         email_hash = self._signer.read_unsubscribe_token(request.params["token"], organizer, category)
-        if email_hash is None or category not in _OPTIONAL_CATEGORIES:
+        if email_hash is None or category not in OPTIONAL_CATEGORIES:
             raise Problem("unknown_choice")
         return organizer, [email_hash]
 
@@ -218,7 +214,7 @@ class MailPreferencePages:
     ) -> HttpResponse:
         values = read_form(raw_body)
         category, choice = values.get("category", ""), values.get("choice", "")
-        if category not in _OPTIONAL_CATEGORIES or choice not in (STOP, RECEIVE):
+        if category not in OPTIONAL_CATEGORIES or choice not in (STOP, RECEIVE):
             raise invalid_body()
         await self._set_subscription(organizer, email_hashes, category, subscribed=choice == RECEIVE)
         return self._pages.redirect(request, path, f"&done={choice}")
@@ -226,23 +222,13 @@ class MailPreferencePages:
     async def _set_subscription(
         self, organizer: str, email_hashes: Sequence[str], category: str, *, subscribed: bool
     ) -> None:
-        """Subscribe to or unsubscribe from a category.
-
-        Subscribing undoes only the person's own choice, not a suppression by the organizer or after a bounce.
-        """
-        notification_settings = self._notification_ports.notification_settings
-        if not subscribed:
+        if subscribed:
+            await self._unsubscriptions.lift(organizer, email_hashes, category)
+        else:
             now_ms = self._clock.now_ms()
-            await notification_settings.suppress(
-                [Suppression(organizer, email_hashes[0], category, Reason.UNSUBSCRIBE, now_ms)]
+            await self._unsubscriptions.add(
+                Suppression(organizer, email_hashes[0], category, Reason.UNSUBSCRIBE, now_ms)
             )
-            if category == MESSAGES:
-                await self._news_consents.request_review(organizer)
-            return
-        for suppression in await suppressions_of(self._notification_ports, organizer, email_hashes):
-            if suppression.category == category and suppression.reason is Reason.UNSUBSCRIBE:
-                await self._lifted.add(suppression, self._clock.now_ms())
-                await notification_settings.unsuppress(organizer, suppression.address, category)
 
     async def _subscriptions(self, organizer: str, email_hashes: Sequence[str]) -> dict[str, bool]:
         """Whether the address receives each category."""
@@ -281,8 +267,11 @@ class MailPreferencePages:
             if suppression.reason is not Reason.UNSUBSCRIBE
         }
         suppressed_categories = {suppression.category for suppression in suppressions}
-        is_invitation_link = request.params.get("category") == INVITATIONS
-        shown_categories = (INVITATIONS,) if is_invitation_link else CATEGORIES
+        link_category = request.params.get("category", MESSAGES)
+        shown_categories = CATEGORIES if link_category in CATEGORIES else (link_category,)
+        stops_messages_too = link_category == NEWS and MESSAGES in suppressed_categories
+        if stops_messages_too and not await self._unsubscriptions.followers.get_by_hash(*recipient):
+            shown_categories = (MESSAGES,)  # news stays off until messages are turned on
         return self._pages.page(
             request,
             "mail_preferences.html",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -18,6 +19,9 @@ from veltrix.services.notification.mail.ticket_lines import RELATED
 # MIME boundaries. No content can contain them: "=_" does not occur in quoted-printable, nor "_" in base64.
 _MIXED: Final = "=_veltrix_mixed"
 _ALTERNATIVE: Final = "=_veltrix_alternative"
+_UNSUBSCRIBE_URL: Final = re.compile(r"https?://([^/]+?)(?::\d+)?/(?:.*/)?u/([^/]+)/([^/]+)/[^/]+")
+"""Its groups are the host, the organizer and the category."""
+_LIST_LABEL: Final = re.compile(r"[\w%-]+", re.ASCII)
 
 
 @dataclass(frozen=True)
@@ -74,7 +78,21 @@ def personal_headers(
         headers += (
             f"List-Unsubscribe: <{unsubscribe}>\r\nList-Unsubscribe-Post: List-Unsubscribe=One-Click\r\n"
         )
+        headers += _list_id_header(unsubscribe)
     return headers
+
+
+def _list_id_header(unsubscribe: str) -> str:
+    """Name the list that the URL unsubscribes from, such as `news.acme.tickets.example.org` (RFC 2919).
+
+    The namespace is the site's host, which stays the same if the organizer changes the sender. A sample mail
+    belongs to no list.
+    """
+    match = _UNSUBSCRIBE_URL.fullmatch(unsubscribe)
+    if match is None:
+        return ""
+    host, organizer, category = match.groups()
+    return f"List-Id: <{'.'.join(_LIST_LABEL.findall(f'{category}.{organizer}.{host}'))}>\r\n"
 
 
 def common_headers(subject: str, language: str) -> str:

@@ -9,24 +9,27 @@ A mail goes through the organizer's own mail account if there is one, and otherw
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
 from veltrix.domain.mail.kinds import NoticeKind, spec_of
-from veltrix.domain.mail.spec import CATEGORIES
+from veltrix.domain.mail.spec import MESSAGES, NEWS, OPTIONAL_CATEGORIES
 from veltrix.formats.encoding.encryption import AddressHashes
-from veltrix.formats.formatting.email_addresses import stored_email_forms
+from veltrix.formats.formatting.email_addresses import mailable_email, stored_email_forms
 from veltrix.formats.formatting.formats import written_language
 from veltrix.observability.logging import get_logger
 from veltrix.ports.notification.accounts import MailAccount
 from veltrix.ports.notification.attachments import Attachment, Attachments
 from veltrix.ports.notification.channel import NOTICE_HEADER, Attempt, Mail, MailTransport
+from veltrix.ports.notification.news import NewsReader
 from veltrix.ports.notification.notices import ClaimedNotice, Notice, NoticeStatus
 from veltrix.ports.notification.settings import EVERY_CATEGORY, USER_CHOSEN_REASONS, Reason
 from veltrix.services.notification.mail.direct_mails import open_direct_mail, with_sender
 from veltrix.services.notification.mail.invoices import mailed_invoices
+from veltrix.services.notification.mail.previews import TemplatePreviews
 from veltrix.services.notification.mail.renderer import Renderer, UnrenderableMail
 from veltrix.services.notification.notice_data import NoticeData, NoticeDataLoader
 from veltrix.services.notification.retry import MAIL_SCHEDULE, Schedule
@@ -37,7 +40,16 @@ _log = get_logger("notification")
 _BOUNCED: Final = "the address does not exist: mail to it bounced"
 _NO_ADDRESS: Final = "the person gave no address"
 _SUPPRESSED: Final = "the address is suppressed"
-_Content = NoticeData | Mail | NoMessage
+_LEFT_AUDIENCE: Final = "the person is no longer among those whom the news is for"
+
+
+@dataclass(frozen=True, slots=True)
+class _News:
+    notice: Notice
+    reader: NewsReader
+
+
+_Content = NoticeData | _News | Mail | NoMessage
 """The data to render a mail from, an already rendered mail, or the reason why nothing is sent."""
 
 
@@ -113,14 +125,27 @@ class MailSender:
         await self.renderer.custom_texts.prepare(notice.organizer for notice in notices)
         await self.renderer.messages.prepare(notices)
         await self.renderer.brandings.prepare(notices)
-        loaded = iter(await self.data_loader.load(to_render))
-        contents: dict[str, _Content] = {}
+        loaded = iter(await self.data_loader.load([claim for claim in to_render if not claim.notice.is_news]))
+        contents = await self._load_news([notice for notice in notices if notice.is_news])
         for claim in claimed:
             notice = claim.notice
             if notice.is_direct:
                 contents[notice.id] = await self._decrypt_direct_mail(notice)
-            else:
+            elif not notice.is_news:
                 contents[notice.id] = next(loaded)
+        return contents
+
+    async def _load_news(self, notices: Sequence[Notice]) -> dict[str, _Content]:
+        by_source = defaultdict[tuple[str, str], list[Notice]](list)
+        for notice in notices:
+            by_source[notice.organizer, notice.key_id].append(notice)
+        contents: dict[str, _Content] = {}
+        store, left = self.stores.news_readers, NoMessage(NoticeStatus.SUPPRESSED, _LEFT_AUDIENCE)
+        for (organizer, source), group in by_source.items():
+            readers = await store.find(organizer, source, {each.recipient for each in group}) if store else {}
+            for notice in group:
+                reader = readers.get(notice.recipient)
+                contents[notice.id] = _News(notice, reader) if reader else left
         return contents
 
     async def _decrypt_direct_mail(self, notice: Notice) -> Mail | NoMessage:
@@ -136,6 +161,8 @@ class MailSender:
     ) -> PreparedMessage | NoMessage:
         if isinstance(content, NoticeData):
             content = self._render(content, account.sender if account else "")
+        elif isinstance(content, _News):
+            content = self._render_news(content.notice, content.reader, account.sender if account else "")
         elif isinstance(content, Mail) and account:
             content = with_sender(content, account.sender)
         if isinstance(content, NoMessage):
@@ -146,6 +173,19 @@ class MailSender:
     def _send(self, mail: Mail, account: MailAccount | None) -> Awaitable[Attempt]:
         router = self.stores.router
         return router.servers.send(account, mail) if router and account else self.transport.send(mail)
+
+    def _render_news(self, notice: Notice, reader: NewsReader, sender: str) -> Mail | NoMessage:
+        renderer = self.renderer
+        if reason := renderer.messages.stop_reason(notice, self.data_loader.events.clock.now_ms()):
+            return NoMessage(NoticeStatus.SUPPRESSED, reason)
+        text, recipient = renderer.messages.news_text(notice, reader.locale), mailable_email(reader.email)
+        if text is None or recipient is None:
+            return NoMessage(NoticeStatus.DEAD, "no mail can be written: the text or the address is unusable")
+        writer = TemplatePreviews(renderer.sender, renderer.texts)
+        branding = renderer.brandings.find(notice.organizer, "")
+        letter = writer.news(text, reader, branding, renderer.unsubscribe_url(notice, reader.email))
+        content = writer.letter(replace(letter, sender=sender), recipient, notice.id, notice.created_ms)
+        return Mail(notice.id, sender or renderer.envelope_sender(notice.id), recipient, content)
 
     def _render(self, data: NoticeData, sender: str) -> Mail | NoMessage:
         notice = data.notice
@@ -185,6 +225,8 @@ class MailSender:
         """
         if isinstance(content, NoticeData):
             email = content.person.email
+        elif isinstance(content, _News):
+            email = content.reader.email
         elif isinstance(content, Mail) and spec_of(notice.kind).category:
             email = content.recipient
         else:
@@ -216,8 +258,20 @@ class MailSender:
                 reasons.append(_BOUNCED)
             else:
                 categories = await _suppressed_categories(stores, pairs, suppressed, content)
-                reasons.append(_why_suppressed(categories, notice.kind))
+                reasons.append(await self._why_suppressed(notice, categories, pairs))
         return reasons
+
+    async def _why_suppressed(
+        self, notice: Notice, categories: frozenset[str], pairs: Sequence[tuple[str, str]]
+    ) -> str | None:
+        if EVERY_CATEGORY in categories:
+            return _SUPPRESSED
+        category = self.renderer.messages.category(notice) or spec_of(notice.kind).category
+        is_suppressed = category in categories
+        if category == NEWS and MESSAGES in categories and not is_suppressed:
+            readers = self.stores.news_readers
+            is_suppressed = not (readers and await readers.follows(*pairs[0]))
+        return f"{_SUPPRESSED} for {category}" if is_suppressed else None
 
 
 async def _suppressed_categories(
@@ -238,7 +292,7 @@ async def _suppressed_categories(
             rows = await stores.notification_settings.suppressions(
                 organizer,
                 (address_hash, ""),
-                len(CATEGORIES) + 2,  # row limit, with two more for "all mail" and invitations
+                len(OPTIONAL_CATEGORIES) + 1,  # row limit, with one more for "all mail"
             )
             is_canonical_spelling = spelling_index == 0
             reasons = set(Reason if is_canonical_spelling else USER_CHOSEN_REASONS)
@@ -263,10 +317,3 @@ def _is_mandatory_draw_mail(content: _Content) -> bool:
     # `removal` is set if the entry was taken off the list before the draw closed.
     was_on_draw_list = registration.entry and (registration.entry.listed or registration.entry.removal)
     return bool(is_entrant and was_on_draw_list) and content.notice.kind != NoticeKind.UNVERIFIED
-
-
-def _why_suppressed(categories: frozenset[str], kind: str) -> str | None:
-    if EVERY_CATEGORY in categories:
-        return _SUPPRESSED
-    category = spec_of(kind).category
-    return f"{_SUPPRESSED} for {category}" if category and category in categories else None

@@ -31,6 +31,7 @@ from veltrix.services.notification.mail.custom_texts import CustomText
 
 _log = get_logger("notification")
 _decoder = msgspec.msgpack.Decoder(MessageContent)
+_NO_CONTENT: Final = MessageContent(())
 _UNSUBSCRIBE: Final = "unsubscribe"
 
 
@@ -48,13 +49,11 @@ def compile_message(draft: Draft) -> CustomText:
 
 @dataclass(frozen=True, slots=True)
 class _Message:
-    """A cached message: its encrypted payload, its valid templates by language, and its expiry (0 for
-    never).
-    """
+    """A cached message: its encrypted payload, its valid templates by language, and its content."""
 
     payload: bytes
     texts: dict[str, CustomText]
-    expires_ms: int = 0
+    content: MessageContent = _NO_CONTENT
 
 
 class MessageTexts:
@@ -97,7 +96,17 @@ class MessageTexts:
         message = self._by_seq.get(notice.seq)
         if message is None or not message.payload:
             return "the message was stopped"
-        return "it is too late for the message" if 0 < message.expires_ms <= now_ms else ""
+        return "it is too late for the message" if 0 < message.content.expires_ms <= now_ms else ""
+
+    def category(self, notice: Notice) -> str:
+        """Return the category of the notice's message, or an empty string for other mails."""
+        message = self._by_seq.get(notice.seq) if notice.kind == NoticeKind.MESSAGE else None
+        return "" if message is None else message.content.category
+
+    def news_text(self, notice: Notice, locale: str) -> MessageText | None:
+        """Return the news in the recipient's `locale`, or else in its first language."""
+        texts = {text.locale: text for text in self._by_seq[notice.seq].content.texts}
+        return texts[best_tag((locale,), texts) or next(iter(texts))] if texts else None
 
     def shows_balance(self, notice: Notice) -> bool:
         """Return whether the notice is a message that lists its recipient's tickets and balance."""
@@ -133,7 +142,7 @@ class MessageTexts:
                 _log.warning(
                     "template_unusable", organizer=organizer, kind=NoticeKind.MESSAGE.value, error=str(fault)
                 )
-        return _Message(payload, texts, content.expires_ms)
+        return _Message(payload, texts, content)
 
 
 def draft_of(text: MessageText) -> Draft:

@@ -32,6 +32,8 @@ from veltrix.formats.formatting.email_addresses import mailable_email
 from veltrix.formats.formatting.formats import format_instant
 from veltrix.formats.texts import DEFAULT, LANGUAGES, texts
 from veltrix.ports.branding import NO_BRANDING, Branding
+from veltrix.ports.notification.admin_actions import MessageText
+from veltrix.ports.notification.news import NewsReader
 from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
 from veltrix.ports.notification.notices import Notice
 from veltrix.ports.notification.previews import Draft, Letter, MailPreview, Reader, ReplacedNotice, Variable
@@ -59,6 +61,7 @@ from veltrix.services.notification.mail.custom_texts import (
 )
 from veltrix.services.notification.mail.messages import MessageTexts, compile_message
 from veltrix.services.notification.mail.mime import clean, encode_quoted_printable, fill_blanks
+from veltrix.services.notification.mail.news import news_letter, news_words
 from veltrix.services.notification.mail.prepared_template import (
     Details,
     PersonalValues,
@@ -175,6 +178,16 @@ class TemplatePreviews:
             brandings=MailBrandings.of(event.organizer, event.id, branding),
         )
         return _parse_preview(renderer.mail(data).content)
+
+    def news_faults(self, draft: Draft) -> list[Fault]:
+        try:
+            news_words(draft.subject, draft.text)
+        except TemplateFault as error:
+            return [error.fault]
+        return self.message_faults(draft)
+
+    def news(self, text: MessageText, reader: NewsReader, branding: Branding, unsubscribe: str) -> Letter:
+        return news_letter(text, reader, branding, self.sender.base_url, unsubscribe)
 
     def parse(self, mail: bytes) -> MailPreview:
         return _parse_preview(mail)

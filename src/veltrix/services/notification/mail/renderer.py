@@ -176,7 +176,7 @@ class Renderer:
             tickets=lines,
             calendar_entry=self._calendar_entry(data, own_ticket, recipient) if has_calendar_entry else None,
             schedule=schedule if template.calendar_method else _changed_slot(data, kind),
-            unsubscribe=self._unsubscribe_url(notice, person.email),
+            unsubscribe=self.unsubscribe_url(notice, person.email),
             giver_name=data.names.get(data.giver_key_id, "") if data.giver_key_id else "",
             earlier_registration_url="" if earlier is None else self._registration_url(earlier),
             balance=balance,
@@ -238,10 +238,10 @@ class Renderer:
             f"{self.sender.base_url}/v1/registrations/{self._recipient_link(data)}/invoices/{file.number}/pdf"
         )
 
-    def _unsubscribe_url(self, notice: Notice, email: str) -> str:
+    def unsubscribe_url(self, notice: Notice, email: str) -> str:
         """Return the recipient's unsubscribe URL, or an empty string if this mail has none."""
         # The category of mail that the link unsubscribes from.
-        category = subscription_category(notice.kind)
+        category = self.messages.category(notice) or subscription_category(notice.kind)
         canonical = canonical_email(email) if category else None
         if canonical is None:
             return ""

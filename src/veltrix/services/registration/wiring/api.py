@@ -108,6 +108,7 @@ from veltrix.services.registration.health import ProbeOperations
 from veltrix.services.registration.wiring.features import Features
 from veltrix.services.registration.wiring.foundation import Foundation
 from veltrix.services.registration.wiring.memberships import membership_handlers
+from veltrix.services.registration.wiring.messages import news_operations
 from veltrix.services.registration.wiring.personal_data import (
     erasure_operations,
     name_expiry,
@@ -575,6 +576,7 @@ def _messages(base: Foundation, features: Features) -> list[object]:
             sender,
         ),
         PastAttendeeOperations(base.ports.queries, sender.past_attendees),
+        news_operations(base, features.news),
     ]
 
 

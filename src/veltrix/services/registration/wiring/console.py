@@ -70,6 +70,7 @@ from veltrix.pages.console.people.all_people import AllPeoplePages
 from veltrix.pages.console.people.answer_files import AnswerFilePages
 from veltrix.pages.console.people.guest_list import GuestListPages
 from veltrix.pages.console.people.invitations import InvitationPages
+from veltrix.pages.console.people.news import OrganizationNewsPages
 from veltrix.pages.console.people.people_list import PeoplePages
 from veltrix.pages.console.people.person import PersonPages
 from veltrix.pages.console.people.personal_data import PersonalDataPages
@@ -134,6 +135,7 @@ _PAGES: Final = (
     ImportPages,
     NewsPages,
     MessagePages,
+    OrganizationNewsPages,
     JobPages,
     PlanPages,
     DrawPages,

@@ -90,7 +90,7 @@ from veltrix.services.registration.wiring.console import Console
 from veltrix.services.registration.wiring.foundation import Foundation
 from veltrix.services.registration.wiring.invitations import InvitationParts
 from veltrix.services.registration.wiring.mails import MailParts
-from veltrix.services.registration.wiring.messages import message_sender
+from veltrix.services.registration.wiring.messages import message_sender, news_sender
 from veltrix.services.registration.wiring.passes import PassParts
 from veltrix.services.registration.wiring.repairs import RepairParts
 from veltrix.services.registration.wiring.tasks import TaskParts
@@ -484,6 +484,7 @@ class Features:
         register = self.registrations.register_without_invoice
         self.bulk = BulkParts(base, self.jobs, self.exports, self.online_payments, register, self.door_access)
         self.invitations = InvitationParts(base, self.jobs.runner, self.mails.mailer, self.messages)
+        self.news = news_sender(base, self.jobs.runner, self.messages)
         self.answer_deletion = _answer_retention(base, self.jobs, self.invitations)
         self.invoice_handlers = InvoiceHandlers(
             base, self.jobs, self.registrations, self.invoices, self.images, payments.statements
@@ -562,6 +563,7 @@ class Features:
             bulk.exports.job_kind,
             bulk.imports.job_kind,
             self.messages.job_kind,
+            self.news.job_kind,
             self.answer_deletion.job_kind,
             *self.invitations.job_kinds,
             self.invoice_handlers.exports.job_kind,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from veltrix.features.followers.confirmations import Confirmations
+from veltrix.features.followers.unsubscriptions import Unsubscriptions
 from veltrix.features.memberships.proofs import MembershipProofs
 from veltrix.features.messaging.bounce_inboxes import BounceInboxes
 from veltrix.features.messaging.bounces import BounceHandler
@@ -20,8 +21,18 @@ class MailParts:
 
     def __init__(self, base: Foundation) -> None:
         self.mailer = mailer = base.mailer
+        self.news_consents = news_consents(base)
+        self.unsubscriptions = Unsubscriptions(
+            base.ports.clock,
+            base.notification,
+            base.stores.lifted_suppressions,
+            self.news_consents,
+            base.stores.followers,
+        )
         self.requested = RequestedMails(base.ports.clock, base.settings, mailer, base.submitter.mail_limit)
-        self.follower_confirmations = Confirmations(base.ports.clock, base.stores.followers)
+        self.follower_confirmations = Confirmations(
+            base.ports.clock, base.stores.followers, base.signer, self.unsubscriptions
+        )
         self.membership_proofs = MembershipProofs(
             base.ports.clock,
             base.settings,
@@ -60,6 +71,5 @@ class MailParts:
             base.notification.mail_servers,
             self.bounces,
         )
-        self.news_consents = news_consents(base)
         self.series = SeriesUpdateMails(base.ports.clock, base.deliverability, mailer)
         self.payers = PayerRefundMails(base.ports.queries, base.ports.vault, base.deliverability, mailer)

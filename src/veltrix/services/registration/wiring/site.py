@@ -393,8 +393,7 @@ def preference_pages(base: Foundation, features: Features, pages: Pages) -> list
             pages,
             actions,
             resending,
-            features.mails.news_consents,
-            base.stores.lifted_suppressions,
+            features.mails.unsubscriptions,
         ),
         resending,
     ]

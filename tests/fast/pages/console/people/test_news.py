@@ -1,0 +1,28 @@
+"""Tests of writing news in the console."""
+
+from tests.support.console.browsing import running_console
+from tests.support.messaging.news import follow, member_list
+
+CONTENT = {"subject.en": "Next term", "text.en": "Hello {{ name }}, booking is open."}
+
+
+async def test_news_is_previewed_drafted_and_sent():
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event()
+        await follow(platform, "ada", "bob")
+        choir = await member_list(platform, {"email": "max@example.org"})
+        owner = await sign_in()
+        assert "No messages yet" in await owner.open("/console/news")
+        assert "Before the event" not in await owner.open("/console/news/new")
+        page = await owner.send(CONTENT | {"action": "send"}, "/console/news/new")
+        assert "names no recipients" in page and "booking is open" in page
+        choices = {"followers": "1", f"list.{choir}": "1", f"event.{event}": "1"}
+        page = await owner.send(CONTENT | choices | {"action": "preview"}, "/console/news/new")
+        assert "3 people" in page and "Hello, booking is open." in page and "Show the event" in page
+        await owner.send(CONTENT | choices | {"action": "draft"}, "/console/news/new")
+        path = owner.page.url.path
+        assert "Send it to 3 people now?" in await owner.send(CONTENT | choices | {"action": "send"}, path)
+        assert "Send again" in await owner.send({"action": "sure"}, path)
+        (news,) = (await platform.organizer.get("/v1/news")).json()["items"]
+        assert (news["events"], news["to"]["membership_lists"]) == ([event], [choir])
+        assert "Followers, Choir &lt;b&gt;" in await owner.open("/console/news")
