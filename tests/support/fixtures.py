@@ -22,4 +22,4 @@ def frequent_polls(monkeypatch):
     monkeypatch.setattr("veltrix.foundation.jobs.due_times.JOB_POLL_S", 0.01)
     monkeypatch.setattr("veltrix.services.notification.admin_actions.ACTION_POLL_S", 0.01)
     monkeypatch.setattr("veltrix.services.notification.dispatcher.NOTICE_POLL_S", 0.01)
-    monkeypatch.setattr(message_sending, "_PAUSE_MS", 10)
+    monkeypatch.setattr(message_sending, "PAUSE_MS", 10)

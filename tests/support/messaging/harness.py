@@ -113,9 +113,9 @@ class MessageHarness:
 
 
 @asynccontextmanager
-async def message_harness(sending: bool = True, **changes: Any):
+async def message_harness(sending: bool = True, start_platform: Any = running_platform, **changes: Any):
     """Yield a harness with an open event of capacity three."""
-    async with running_platform() as platform:
+    async with start_platform() as platform:
         harness = MessageHarness(platform, await platform.open_event(**changes))
         if sending:
             await harness.notification.start()

@@ -174,7 +174,7 @@ async def test_unsubscribe_under_the_old_spelling_is_shown_and_can_be_undone():
         ({"email": "nobody"}, "/email"),
         ({"email": "a" * 400 + "@example.org"}, "/email"),
         ({"email": "ada@example.org\r\nBcc: x@example.org"}, "/email"),
-        ({"email": "ada@example.org", "category": "news"}, "/category"),
+        ({"email": "ada@example.org", "category": "offers"}, "/category"),
         ({"email": "ada@example.org", "detail": "a\0b"}, "/detail"),
     ],
 )

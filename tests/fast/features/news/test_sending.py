@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.messaging.harness import SEND_NOW, message_harness
 from tests.support.messaging.news import NEWS_TEXTS, create_news, ended, follow, member_list, send_news
+from tests.support.outages import advance_hours, in_simulated_time, simulated_platform
 from tests.support.platform import order_body, running_platform
 from veltrix.domain import limits
 from veltrix.domain.rules_versions import Since
@@ -101,8 +102,9 @@ async def test_a_ticket_overtakes_news_that_is_queued(monkeypatch):
         assert len(recipients) == 401 and recipients.index("ada@example.org") < 200
 
 
+@in_simulated_time
 async def test_members_get_it_within_the_daily_limit_and_followers_do_not_wait():
-    async with message_harness() as harness:
+    async with message_harness(start_platform=simulated_platform) as harness:
         platform = harness.platform
         quota = platform.service.features.news.quota
         await quota.take("acme", limits.INVITATIONS_PER_DAY - 1)
@@ -116,7 +118,7 @@ async def test_members_get_it_within_the_daily_limit_and_followers_do_not_wait()
         news = await create_news(harness, to=to)
         await asyncio.sleep(30)
         assert {"ada", "bob"} < harness.received_texts().keys() and len(harness.received_texts()) == 3
-        platform.clock.advance(limits.DAY_MS)
+        await advance_hours(24, retries=1)
         assert (await ended(harness, news))["deliveries"]["delivered"] == 5
 
 

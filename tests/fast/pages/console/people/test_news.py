@@ -22,7 +22,7 @@ async def test_news_is_previewed_drafted_and_sent():
         await owner.send(CONTENT | choices | {"action": "draft"}, "/console/news/new")
         path = owner.page.url.path
         assert "Send it to 3 people now?" in await owner.send(CONTENT | choices | {"action": "send"}, path)
-        assert "Send again" in await owner.send({"action": "sure"}, path)
+        assert "Stop sending" in await owner.send(CONTENT | choices | {"action": "sure"}, path)
         (news,) = (await platform.organizer.get("/v1/news")).json()["items"]
         assert (news["events"], news["to"]["membership_lists"]) == ([event], [choir])
         assert "Followers, Choir &lt;b&gt;" in await owner.open("/console/news")
