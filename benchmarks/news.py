@@ -147,9 +147,7 @@ async def measure(directory: Path, followers: int, table: Table) -> bool:
     repeated = len(inbox.recipients) - reached
     table.add_row("notices, and their recipients", f"{notices:,}, {recipients:,}", f"{followers:,} each")
     table.add_row("followers reached", f"{reached - 1:,}", f"{followers:,}")
-    table.add_row(
-        f"repeated after the kill at {killed_at:,}", str(repeated), "in flight"
-    )
+    table.add_row(f"repeated after the kill at {killed_at:,}", str(repeated), "in flight")
     table.add_row("mails ahead of a ticket", f"{ahead} of {waiting} queued", "under half")
     table.add_row("time, with the restart", f"{monotonic() - began_s:.0f} s")
     return bool(notices == recipients == reached - 1 == followers and ahead < waiting / 2)

@@ -73,4 +73,4 @@ class EventPresenter:
         url += referral_query(REFERRAL, "?")
         fmt = Formatter(language_of(locale), self.clock.now_ms(), read_later=True)
         card = event_card(event.spec, locale, fmt)
-        return PresentedEvent(url, card.title, card.when, card.venue, card.month, card.day)
+        return PresentedEvent(url, card.title, card.when, card.venue)

@@ -87,14 +87,12 @@ class AdminActionKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class PresentedEvent:
-    """An upcoming event as news shows it. `month` and `day` are those of its calendar icon."""
+    """An upcoming event as news shows it."""
 
     url: str
     title: str
     when: str
     venue: str
-    month: str
-    day: str
 
 
 @dataclass(frozen=True, slots=True)

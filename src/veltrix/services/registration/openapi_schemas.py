@@ -46,6 +46,7 @@ _LOCAL_TIME_COMPONENTS: Final = frozenset(
         "PublicDay",
         "RescheduleBody",
         "EarlierEvent",
+        "NewsEvent",
         "EventIn",
         "EventOut",
         "OtherDateOut",

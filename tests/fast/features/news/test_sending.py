@@ -179,3 +179,18 @@ async def test_news_is_refused_under_a_pin():
     async with running_platform(rules_version=Since.NEWS - 1) as platform:
         body = {"texts": NEWS_TEXTS, "to": {"followers": True}, "send": SEND_NOW}
         assert "upgrade_in_progress" in (await platform.organizer.post("/v1/news", json=body)).text
+
+
+async def test_a_series_is_offered_once_and_its_link_keeps_the_source():
+    async with message_harness() as harness:
+        api = harness.platform.organizer
+        body = {"event": await harness.platform.open_event(title="Yoga"), "rule": "FREQ=WEEKLY;COUNT=3"}
+        (await api.post("/v1/series", json=body)).raise_for_status()
+        await asyncio.sleep(10)
+        offered = [event["id"] for event in (await api.get("/v1/news-events")).json()["events"]]
+        assert sorted(offered) == sorted([harness.event, body["event"]])
+        await follow(harness.platform, "ada")
+        text = (await send_news(harness, events=[body["event"]]))["ada"].text
+        link = next(word for word in text.split() if word.endswith("?ref=news"))
+        page = await harness.platform.public.get(link[link.index("/e/") :], follow_redirects=True)
+        assert page.is_success and "Yoga" in page.text and "ref=news" in page.text

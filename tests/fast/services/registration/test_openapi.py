@@ -269,7 +269,7 @@ def test_timestamps_have_a_format_and_statuses_are_enums():
                 "SeriesDateOut",
                 "PublicSeriesDate",
                 "DateTogetherOut",
-                *("AnnouncedChange", "EarlierEvent", "MailboxRegistration"),
+                *("AnnouncedChange", "EarlierEvent", "MailboxRegistration", "NewsEvent"),
                 "OtherDateOut",
                 "OtherEvent",
             )

@@ -13,8 +13,8 @@ _ALLOWED_TAGS: Final = frozenset(
 )
 _RENAMED: Final = {"a": "u"}
 """Tag replacements: links become underlined text in a preview."""
-_LETTER_FRAME: Final = re.compile(r'\A.*?</h1>|<table [^>]*aria-hidden="true".*?</table>', re.DOTALL)
-"""What precedes a letter's text, and its calendar icons."""
+_LETTER_FRAME: Final = re.compile(r"\A.*?</h1>|</?(?:div|table|tbody|thead|td|th)\b[^>]*>|<tr>", re.DOTALL)
+"""What precedes a letter's text, and the tags that only arrange the text."""
 
 
 class _Simplifier(HTMLParser):
@@ -50,4 +50,4 @@ def mail_body(html: str) -> Markup:
 
 def letter_body(html: str) -> Markup:
     """Like `mail_body`, for a mail in the standard layout, whose tables only arrange the text."""
-    return mail_body(re.sub(r"(</?)t(?:able|body|head|[rdh])\b", r"\1div", _LETTER_FRAME.sub("", html)))
+    return mail_body(_LETTER_FRAME.sub(" ", html).replace("</tr>", "<p></p>"))

@@ -11,7 +11,6 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.formats.formatting.formats import language_of
-from veltrix.formats.formatting.mail_cards import EventCard
 from veltrix.formats.formatting.mail_environment import RenderedText, mail_wording, render_template
 from veltrix.formats.formatting.markdown import markdown_to_html, markdown_to_text
 from veltrix.formats.formatting.sanitizing import sanitize_multiline
@@ -57,15 +56,11 @@ def _with_blanks(text: MessageText, branding: Branding, base_url: str, *, has_na
     subject, markdown = news_words(text.subject, text.text)
     if not has_name:  # "Hello {{ name }}," becomes "Hello,"
         markdown = markdown.replace(f" {blank('name')}", "")
-    cards = [
-        (EventCard(event.title, event.when, event.venue, month=event.month, day=event.day), event.url)
-        for event in text.events
-    ]
     values = branding_values(branding, base_url, "", with_cover=False) | {
         "subject": subject,
         "text": markdown_to_text(markdown).strip(),
         "html": markdown_to_html(markdown),
-        "events": cards,
+        "events": text.events,
         "reason": blank("reason"),
         "unsubscribe": blank("unsubscribe"),
     }

@@ -18,7 +18,7 @@ async def test_news_is_previewed_drafted_and_sent():
         assert "names no recipients" in page and "booking is open" in page
         choices = {"followers": "1", f"list.{choir}": "1", f"event.{event}": "1"}
         page = await owner.send(CONTENT | choices | {"action": "preview"}, "/console/news/new")
-        assert "3 people" in page and "Hello, booking is open." in page and "Show the event" in page
+        assert "3 people" in page and "Hello, booking is open." in page and "<u>Party</u>" in page
         await owner.send(CONTENT | choices | {"action": "draft"}, "/console/news/new")
         path = owner.page.url.path
         assert "Send it to 3 people now?" in await owner.send(CONTENT | choices | {"action": "send"}, path)
