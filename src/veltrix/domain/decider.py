@@ -96,6 +96,7 @@ PROMOTION_TRIGGERS = frozenset(
         FactKind.REGISTRATION_RELEASED,
         FactKind.REGISTRATION_DELETED,
         FactKind.REGISTRATION_MOVED,
+        FactKind.REGISTRATION_PROMOTED,
         FactKind.ADDON_EXPIRED,
     }
 )
@@ -161,15 +162,15 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     if event is not None and (event.event.spec.days or event.event.moves.rescheduled_ms):
         prior_facts += _decide_preceding(rules, state, event, envelope, offset, now_ms)
     result = _decide(step, state, event, envelope, offset, now_ms)
+    if result.preparation is not None:
+        _apply(rules, state, event, result.preparation, now_ms)
+        prior_facts.append(result.preparation)
     offers_seats = isinstance(envelope.body, ContinuePromotions)  # whether the waitlist gets the free seats
     for fact in result.facts:
         _apply(rules, state, event, fact, now_ms)
         offers_seats = offers_seats or fact.kind in PROMOTION_TRIGGERS
-    while result.then is not None:  # a follow-up step that needs the facts applied so far
-        follow_up = result.then()
-        for fact in follow_up.facts:
-            _apply(rules, state, event, fact, now_ms)
-        result = StepResult(result.facts + follow_up.facts, result.refusal, result.detail, follow_up.then)
+    while result.then is not None:
+        result = _with_follow_up(rules, state, event, result, result.then(), now_ms)
     promoted = _promote(rules, state, event, now_ms, promotions_left, offering=True) if offers_seats else []
     facts = [*prior_facts, *result.facts, *promoted]
     assert len(facts) <= limits.FACTS_PER_DECISION, "a decision is bounded"
@@ -243,6 +244,20 @@ def _decide(
     # A verifiable draw refuses decisions that would change its locked entries.
     draw = None if event is None else event.event.spec.draw
     return guard_entries(context, result) if draw is not None and draw.proves_winners else result
+
+
+def _with_follow_up(
+    rules: RuleSet,
+    state: PartitionState,
+    event: EventState | None,
+    result: StepResult,
+    follow_up: StepResult,
+    now_ms: int,
+) -> StepResult:
+    """Apply the facts of a step that needed the result's facts applied, and add them to the result."""
+    for fact in follow_up.facts:
+        _apply(rules, state, event, fact, now_ms)
+    return StepResult(result.facts + follow_up.facts, result.refusal, result.detail, follow_up.then)
 
 
 def _decide_preceding(

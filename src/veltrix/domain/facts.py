@@ -41,7 +41,8 @@ class FactKind(StrEnum):
     REGISTRATION_REFUSED = "registration.refused"
     """A registration was refused; nobody gets a mail, because the response gave the reason."""
     REGISTRATION_PROMOTED = "registration.promoted"
-    """A registration on the waitlist got its seats; the fact lists the skipped registrations, and why."""
+    """A registration on the waitlist got its seats; the fact lists the skipped registrations, and why.
+    With the reason `admitted_ahead`, the organizer chose it."""
     REGISTRATION_CANCELLED = "registration.cancelled"
     """A registration was cancelled as a whole."""
     REGISTRATION_TICKET_CANCELLED = "registration.seat_cancelled"
@@ -123,6 +124,9 @@ LATE_PAYMENT: Final = "late_payment"
 
 APPROVED: Final = "approved"
 """The reason why an application is confirmed, held or waitlisted."""
+
+ADMITTED_AHEAD: Final = "admitted_ahead"
+"""The reason why an order is confirmed, held or promoted although it would have had to wait."""
 
 APPLICATION_WITHDRAWN: Final = "application_withdrawn"
 """The reason of a cancellation that ended an application."""

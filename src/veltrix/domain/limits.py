@@ -621,6 +621,7 @@ DRAWN_PER_DECISION: Final = 256
 ENTRIES_PER_ERASURE: Final = DRAWN_PER_DECISION - 1  # erasing again withdraws more
 FACTS_PER_DECISION: Final = PROMOTIONS_PER_DECISION + DRAWN_PER_DECISION  # more than any other command has
 SKIPPED_SHOWN: Final = 16
+OVERTAKEN_COUNTED_MAX: Final = 1_000  # the waitlisted orders that the question before an admission reads
 STAMP_AHEAD_MS: Final = 5_000  # how far a command can move log time beyond its sender's clock
 CLOCK_MAX_MS: Final = 32_503_680_000_000  # the year 3000, so that later deadlines are still valid dates
 TIME_BACK_MIN_MS: Final = 10_000  # log time is set back only if it is ahead by more than this

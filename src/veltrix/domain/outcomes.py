@@ -83,6 +83,7 @@ class Refusal(StrEnum):
     ALREADY_REGISTERED = "already_registered"
     TICKETS_PER_PERSON = "seats_per_person"
     # free seats
+    DRAW_HAS_PRIORITY = "draw_has_priority"
     FULL = "full"
     WAITLIST_FULL = "waitlist_full"
     # unpaid seats
@@ -144,12 +145,14 @@ class StepResult:
     """The result of a single step: facts, or a refusal with its detail.
 
     `then` is the next step of the same decision, which needs the state after these facts.
+    `preparation` is a fact that must precede the command's own facts.
     """
 
     facts: list[Fact] = field(default_factory=list)
     refusal: Refusal | None = None
     detail: str = ""
     then: Callable[[], StepResult] | None = None
+    preparation: Fact | None = None
 
 
 @dataclass(slots=True)

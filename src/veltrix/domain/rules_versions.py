@@ -113,6 +113,7 @@ class Since:
     NEWS: Final = 16  # messages without an event, and their category of mail
     CONSENT_WORDINGS: Final = 16  # every process asks each wording of a question in a booking
     REFERRALS: Final = 16  # an order has a referral, and keeps its date of sale
+    OVERTAKING: Final = 16  # an organizer can admit a party ahead of the waitlist
 
 
 NEW_COMMANDS: Final[dict[type[Command], int]] = {
@@ -128,7 +129,7 @@ NEW_COMMANDS: Final[dict[type[Command], int]] = {
 
 NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     AddTicket: {"allowance": 12, "slot": 12},
-    Approve: {"declined_person": 12},
+    Approve: {"declined_person": 12, "ahead_of_waitlist": Since.OVERTAKING},
     Cancel: {"returned": 13, "together": 15},
     CancelEvent: {"postponed_ms": 15},
     ErasePerson: {"applications": 12},
@@ -154,6 +155,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
         "referral": Since.REFERRALS,
         "first_sold_ms": Since.REFERRALS,
         "member": Since.MEMBERSHIPS,
+        "ahead_of_waitlist": Since.OVERTAKING,
     },
     TicketType: {"valid_days": 12, "withdrawn": 13, "admits": 13, "membership": Since.MEMBERSHIPS},
     Discount: {"skips_groups": Since.CODES_SKIP_GROUPS},
@@ -251,6 +253,8 @@ class Fix(Enum):
     CANCELLED_EVENT_MONEY_KEPT = 16, "keeping the money of a cancelled event"
     ATTENDANCE_BEFORE_PAUSE = 16, "entering attendance for the days before a course's pause"
     TRANSFER_KEEPS_SALE_DATE = 16, "transferred tickets that keep their date of sale"
+    STAFF_GIVE_IDLE_SEATS = 16, "free seats that staff give out while the waitlist is paused"
+    LOWERED_PRICES = 16, "lowered prices for tickets that have waited"
     LATE_WITHDRAWALS = 16, "withdrawing a consent after its event was cancelled"
 
     def __init__(self, since: int, summary: str) -> None:

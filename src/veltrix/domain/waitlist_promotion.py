@@ -19,9 +19,10 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import EventSpec, EventStatus, WaitlistMode
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, WaitlistMode
 from veltrix.domain.events.times import is_reached, known_or
 from veltrix.domain.facts import Fact, FactKind, Skipped
+from veltrix.domain.money.repricing import apply_lowered_prices, with_lowered_price
 from veltrix.domain.money.transfer_calendar import transfer_due_ms
 from veltrix.domain.money.unpaid import is_provisional
 from veltrix.domain.orders.registration import (
@@ -43,18 +44,17 @@ _Readmit = Callable[[Registration], object]
 """Updates a party just before its promotion: drops tickets whose time has passed, and reprices the rest."""
 
 
-def can_seat(event: EventState, need: PoolDemand) -> bool:
+def can_seat(event: EventState, need: PoolDemand, *, skips_queue: bool = False) -> bool:
     """Whether a newcomer gets these seats now: they are free, and nobody on the waitlist comes first."""
-    return _fits(event, need) and not must_queue(event, need)
+    return _fits(event, need) and (skips_queue or not must_queue(event, need))
 
 
-def can_extend(event: EventState, registration: Registration, need: PoolDemand) -> bool:
+def can_extend(event: EventState, registration: Registration, need: PoolDemand, *, skips_queue: bool) -> bool:
     """Whether a seated party can get these further seats. It may fill up its own private slots."""
     own_slots = event.exclusive_slots.intersection(ticket.slot for ticket in registration.active_tickets())
     fits_own_slots = all(count <= event.pools[pool].free for pool, count in need if pool in own_slots)
-    return fits_own_slots and can_seat(
-        event, tuple((pool, count) for pool, count in need if pool not in own_slots)
-    )
+    other_need = tuple((pool, count) for pool, count in need if pool not in own_slots)
+    return fits_own_slots and can_seat(event, other_need, skips_queue=skips_queue)
 
 
 def wins_seats(event: EventState, need: PoolDemand, arrival: int) -> bool:
@@ -248,6 +248,7 @@ def promotions(
     offering: bool,
     readmit: _Readmit | None = None,
     as_planned: bool = False,
+    lowers_prices: bool = False,
 ) -> list[Fact]:
     """Return the facts that promote up to `most` parties and add-ons, in order of arrival.
 
@@ -292,14 +293,24 @@ def promotions(
             if readmit:
                 readmit(promoted)
                 promoted.items = tuple(_with_available_addons(event, promoted, heads, free))
-            give_seats(event, promoted, now_ms)
+            give_seats(event, promoted, now_ms, lowers_prices=lowers_prices)
         else:
-            kind, promoted = FactKind.ADDON_PROMOTED, _with_promoted_addon(event, waiting, addon, now_ms)
+            kind = FactKind.ADDON_PROMOTED
+            promoted = _with_promoted_addon(event, waiting, addon, now_ms, lowers_price=lowers_prices)
             updated_by_id[registration_id] = promoted
         facts.append(Fact(kind, event_id, organizer, promoted, ticket_number=addon, skipped=skipped))
         if addon is None and promoted.waits():
             break  # its add-ons must join the waitlist first, in order of arrival
     return facts
+
+
+def promote_chosen(event: EventState, party: Registration, now_ms: int) -> None:
+    """Seat a waitlisted party in place, out of turn. Its add-ons keep their positions."""
+    free = event.free_seats()
+    take_seats(free, event.need_of(party.ticket_kinds()))
+    heads = {need: queue[0] for need, queue in event.waiting.lines()}
+    party.items = tuple(_with_available_addons(event, party, heads, free))
+    give_seats(event, party, now_ms, lowers_prices=True)
 
 
 def _with_available_addons(
@@ -353,21 +364,34 @@ def _has_begun(spec: EventSpec, need: PoolDemand, now_ms: int) -> bool:
 
 
 def _may_promote(event: EventState, now_ms: int) -> bool:
-    status = event.event.status
-    waitlist = event.event.spec.waitlist
     if event.event.spec.has_ended(now_ms):
         return False  # holds expire when the event ends, but the freed seats are useless
-    if status is EventStatus.OPEN:
-        return True
-    return status is EventStatus.CLOSED and waitlist is not None and waitlist.promote_after_close
+    return event.event.status in (EventStatus.OPEN, EventStatus.CLOSED) and not is_waitlist_paused(
+        event.event
+    )
 
 
-def give_seats(event: EventState, after: Registration, now_ms: int, *, has_waited: bool = True) -> None:
+def is_waitlist_paused(event: Event) -> bool:
+    """Whether nobody is promoted because the sale is closed."""
+    waitlist = event.spec.waitlist
+    return event.status is EventStatus.CLOSED and not (waitlist and waitlist.promote_after_close)
+
+
+def give_seats(
+    event: EventState,
+    after: Registration,
+    now_ms: int,
+    *,
+    has_waited: bool = True,
+    lowers_prices: bool = False,
+) -> None:
     """Hold or confirm the registration `after` in place. Its tickets must fit.
 
     A booking buys several dates of a series at once, with one registration each. A new registration of a
     booking is held even if nothing is due, until all the dates have seats.
     """
+    if lowers_prices:
+        apply_lowered_prices(event.event, after)
     if has_waited:  # a new registration begins as confirmed
         after.status = RegistrationStatus.CONFIRMED
     ttl_s = first_hold_s(event, after, promoted=has_waited)
@@ -401,17 +425,14 @@ def _pay_until_ms(event: EventState, now_ms: int, days: int) -> int:
 
 
 def _with_promoted_addon(
-    event: EventState, registration: Registration, number: int, now_ms: int
+    event: EventState, registration: Registration, number: int, now_ms: int, *, lowers_price: bool
 ) -> Registration:
+    addon = registration.item(number)
+    if lowers_price:
+        addon = with_lowered_price(event.event, registration, addon)
+    addon = seated_addon(event, registration, addon, addon.price_minor, now_ms, promoted=True)
     after = registration.following(now_ms)
-    after.set_tickets(
-        tuple(
-            seated_addon(event, registration, ticket, ticket.price_minor, now_ms, promoted=True)
-            if ticket.number == number
-            else ticket
-            for ticket in registration.items
-        )
-    )
+    after.set_tickets(tuple(addon if item.number == number else item for item in registration.items))
     return after
 
 

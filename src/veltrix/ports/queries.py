@@ -69,10 +69,13 @@ class EventView:
         return slot.free(self.slots_taken.get(slot.key, 0))
 
     @property
+    def taken(self) -> dict[str, int]:
+        """The taken places of each pool, and of the time slots that have any."""
+        return {**self.slots_taken, **{pool.key: pool.taken for pool in self.pools}}
+
+    @property
     def places(self) -> Places:
-        return places_of(
-            self.event.spec, {**self.slots_taken, **{pool.key: pool.taken for pool in self.pools}}
-        )
+        return places_of(self.event.spec, self.taken)
 
     @property
     def counters(self) -> Counters:

@@ -37,7 +37,10 @@ from veltrix.domain import limits
 from veltrix.domain.codes import times_used
 from veltrix.domain.commands import (
     Actor,
+    Approve,
     ChangeAnswers,
+    ChangeEvent,
+    CloseEvent,
     CreateEvent,
     Envelope,
     Move,
@@ -48,7 +51,7 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.decider import Judgement
 from veltrix.domain.events.event import EventSpec, EventStatus
-from veltrix.domain.facts import Fact, FactKind
+from veltrix.domain.facts import ADMITTED_AHEAD, Fact, FactKind
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules.legacy import limits as legacy_limits
@@ -82,6 +85,7 @@ class RulesMachine(RuleBasedStateMachine):
         # Rules version 13 changed these two behaviours.
         self.model.sells_after_the_end = self.rules_version < 13
         self.model.promotes_with_addons = self.rules_version >= 13
+        self.model.office_has_last_word = self.rules_version >= 16
         self.generator = CommandGenerator(self.partition, [])
         self.replica = PartitionState(0)
         self.decided: set[str] = set()
@@ -163,18 +167,23 @@ class RulesMachine(RuleBasedStateMachine):
         if envelope.event in self.model.events and is_first_decision:
             is_own_event = self.model.events[envelope.event].organizer == envelope.organizer
             assert judgement.needs_continuation == (is_own_event and self.model.promotions_pending)
-        self._check_fairness(judgement)
+        self._check_fairness(envelope, judgement)
         self._check_snapshots(judgement)
         return judgement
 
-    def _check_fairness(self, judgement: Judgement) -> None:
-        """Assert that nobody was seated ahead of an earlier party that needs no more seats."""
+    def _check_fairness(self, envelope: Envelope, judgement: Judgement) -> None:
+        """Assert that only an organizer's choice overtakes an earlier party that needs no more seats."""
         for fact in judgement.facts:
             seated = fact.registration
             promoted = fact.kind in (FactKind.REGISTRATION_PROMOTED, FactKind.ADDON_PROMOTED)
             if seated is None or not (promoted or (fact.kind in NEWLY_SEATED and seated.version == 1)):
                 continue
             event = self.model.events[fact.event]
+            is_ahead = (
+                getattr(envelope.body, "ahead_of_waitlist", False) and envelope.actor is Actor.ORGANIZER
+            )
+            if seated.id == judgement.decision.subject and (is_ahead or event.skips_queue):
+                continue
             model_order = event.find(seated.id)
             assert model_order is not None
             item = next((item for item in model_order.items if item.number == fact.ticket_number), None)
@@ -403,6 +412,57 @@ class MembersMachine(RulesMachine):
         return judgement
 
 
+class OfficeMachine(RulesMachine):
+    """Variant in which the organizer overtakes the waitlist, sells while closed, and changes prices."""
+
+    rules_version = limits.NEWEST_RULES
+
+    def __init__(self, random: Random) -> None:
+        super().__init__()
+        self.random = random
+        self.reached = Counter[str]()
+
+    def step(self) -> None:
+        event = self.partition.event(self.random.choice(self.generator.events))
+        orders = [order for order in self.partition.state_of(event.id).registrations.values() if order]
+        waiting = [order for order in orders if order.status is RegistrationStatus.WAITLISTED]
+        roll = self.random.random()
+        if roll < 0.06 and waiting:
+            chosen = self.random.choice(self.random.choice([waiting, waiting, orders]))
+            actor = self.random.choice([Actor.ORGANIZER] * 5 + [Actor.REGISTRANT])
+            body = Approve(chosen.id, ahead_of_waitlist=True)
+            self.decide(self.partition.envelope(body, event.id, actor=actor, holder=chosen.holder))
+        elif 0.06 <= roll < 0.1:
+            self.decide(self.partition.envelope(self.random.choice([CloseEvent(), OpenEvent()]), event.id))
+        elif 0.1 <= roll < 0.15:
+            ticket_types = tuple(
+                replace(each, price_minor=each.price_minor * self.random.choice([1, 1, 3]) // 2)
+                for each in event.spec.ticket_types
+            )
+            change = ChangeEvent(replace(event.spec, ticket_types=ticket_types), event.version)
+            self.decide(self.partition.envelope(change, event.id))
+        else:
+            self.act(any_intent(self.random, self.model_version))
+
+    def decide(self, envelope: Envelope) -> Judgement:
+        body = envelope.body
+        if isinstance(body, Register) and envelope.id not in self.decided:
+            body.while_closed, body.ahead_of_waitlist = True, self.random.random() < 0.15 or UNSET
+            envelope.actor = self.random.choice([envelope.actor, Actor.ORGANIZER])
+        state = self.partition.state.events.get(envelope.event)
+        before = dict(state.registrations) if state else {}
+        judgement = super().decide(envelope)
+        for fact in judgement.facts:
+            order = fact.registration
+            if fact.reason == ADMITTED_AHEAD:
+                self.reached["waiting admitted" if isinstance(body, Approve) else "guest admitted"] += 1
+            elif fact.kind in NEWLY_SEATED and state and state.waiting.parties:
+                self.reached["sold while closed"] += self.model.events[fact.event].skips_queue
+            if order and fact.kind is FactKind.REGISTRATION_PROMOTED and (old := before.get(order.id)):
+                self.reached["price lowered"] += order.items[0].price_minor < old.items[0].price_minor
+        return judgement
+
+
 # Skip Hypothesis' explain phase, which traces every line for minutes. The shrunk example is enough.
 without_explaining = settings(phases=[phase for phase in Phase if phase is not Phase.explain])
 
@@ -440,6 +500,20 @@ def test_rules_match_the_model_on_long_random_walks(
     for _ in range(120):
         machine.act(any_intent(random, machine.model_version))
         machine.state_matches_model()
+
+
+def test_exceptions_of_the_office_match_the_model_on_random_walks():
+    reached = Counter[str]()
+    for seed in range(40):
+        random = Random(seed)
+        machine = OfficeMachine(random)
+        machine.publish(random)
+        for _ in range(120):
+            machine.step()
+            machine.state_matches_model()
+        reached += machine.reached
+    kinds = ("waiting admitted", "guest admitted", "sold while closed", "price lowered")
+    assert min(reached[kind] for kind in kinds) >= 5, reached
 
 
 def test_rules_for_members_match_the_model_on_random_walks():

@@ -376,6 +376,19 @@ def move_entry(reasons: Reasons) -> Judgement:
     )
 
 
+def admit_guest(reasons: Reasons) -> Judgement:
+    """Add two guests ahead of the waitlist. A seating plan has one seat, and cannot grow."""
+    draw = PartitionDraw(
+        capacity=1,
+        hall="[main]\nA: 1" if R.FULL in reasons else None,
+        tickets_per_person=1 if R.TICKETS_PER_PERSON in reasons else None,
+    )
+    if R.DRAW_HAS_PRIORITY in reasons:
+        draw.close()
+    guests = commands.Register("we", dummy_payload("cmd_guests"), ("std", "std"), 1, ahead_of_waitlist=True)
+    return draw.submit(guests, Actor.ORGANIZER)
+
+
 def give_up_beacon(reasons: Reasons) -> Judgement:
     draw = PartitionDraw()
     draw.close()
@@ -609,6 +622,7 @@ REASONS_BY_CASE: dict[Case, tuple[R, ...]] = {
     approve: (*COMMON_REASONS, R.EVENT_ENDED, R.NOT_APPLIED, R.ORGANIZER_MUST_CONFIRM, R.FULL),
     decline: (*COMMON_REASONS, R.EVENT_ENDED, R.NOT_APPLIED, R.ORGANIZER_MUST_CONFIRM),
     verify_entry: (R.EVENT_CANCELLED, R.EVENT_ENDED, R.NOT_OPEN, R.ALREADY_ENTERED, R.ALREADY_REGISTERED),
+    admit_guest: (R.TICKETS_PER_PERSON, R.DRAW_HAS_PRIORITY, R.FULL),
     move_entry: (R.UNKNOWN_TICKET_TYPE, R.ENTRY_LOCKED),
     give_up_beacon: (R.EVENT_CANCELLED, R.DRAW_NOT_DUE, R.ORGANIZER_MUST_CHANGE),
     extend_hold: (*COMMON_REASONS, R.NOT_HELD),
@@ -706,6 +720,7 @@ NOT_IN_RULES_1_BY_CASE: dict[Case, set[R]] = {
     verify_entry: set(R),
     give_up_beacon: set(R),
     move_entry: set(R),
+    admit_guest: set(R),
     pay: set(R),
     refund: set(R),
     choose_addon: set(R),

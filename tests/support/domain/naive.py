@@ -35,6 +35,7 @@ SEAT_FREEING_FACTS = (  # facts that can free a seat or shorten the waitlist
     FactKind.REGISTRATION_EXPIRED,
     FactKind.REGISTRATION_RELEASED,
     FactKind.REGISTRATION_MOVED,
+    FactKind.REGISTRATION_PROMOTED,
 )
 SKIPPED_SHOWN = 16
 """The maximum number of overtaken registrations that a promotion's fact lists."""
@@ -103,6 +104,8 @@ class ModelEvent:
     version: int = 1
     registrations: list[ModelRegistration] = field(default_factory=list)
     reminded_ms: int = 0
+    skips_queue: bool = False
+    """Whether the current command is one by which staff give out the free seats of a closed sale."""
 
     def pool_demand(self, ticket_types: list[str]) -> Counter[str]:
         """Count the seats that these ticket types take from each pool."""
@@ -241,8 +244,10 @@ class ReferenceModel:
             own_facts = [ModelFact(FactKind.REGISTRATION_REFUSED, new_id)]
         else:
             own_facts = []
-        offering = isinstance(envelope.body, commands.ContinuePromotions) or any(
-            fact.kind in SEAT_FREEING_FACTS for fact in own_facts
+        # Seats that are added for a chosen guest are not offered to the waitlist.
+        offering = isinstance(envelope.body, commands.ContinuePromotions) or (
+            not isinstance(envelope.body, commands.Register)
+            and any(fact.kind in SEAT_FREEING_FACTS for fact in own_facts)
         )
         later_promotions = self._promote(event, self.promotions_max - len(facts), offering=offering)
         if event is not None:

@@ -89,6 +89,8 @@ def lacks_shared_pool(event: ModelEvent, other: Waiter, needs: Counter[str]) -> 
 
 def must_queue(event: ModelEvent, needs: Counter[str], excluded: ModelRegistration | None = None) -> bool:
     """Return whether a new request must yield to a waitlist entry other than `excluded`."""
+    if event.skips_queue:
+        return False
     for other in waiters(event):
         if other.registration is excluded or not any(other.needs[pool] for pool in needs):
             continue
@@ -97,6 +99,21 @@ def must_queue(event: ModelEvent, needs: Counter[str], excluded: ModelRegistrati
         if event.has_room(other.needs) and not (event.has_strict_waitlist() and waiters_ahead(event, other)):
             return True
     return False
+
+
+def add_missing_seats(event: ModelEvent, needs: Counter[str]) -> list[ModelFact]:
+    """Raise each capacity just so far that these seats are free."""
+    if event.has_room(needs):
+        return []
+    pools = tuple(
+        replace(pool, capacity=event.taken(pool.key) + needs[pool.key])
+        if event.free(pool.key) < needs[pool.key]
+        else pool
+        for pool in event.spec.pools
+    )
+    event.spec = replace(event.spec, pools=pools)
+    event.version += 1
+    return [ModelFact(FactKind.EVENT_CHANGED, event.id)]
 
 
 def total_price(registration: ModelRegistration) -> int:
@@ -191,9 +208,25 @@ class TicketingReferenceModel(ReferenceModel):
     """Whether buyers can change their ticket type after the event, as before rules version 13."""
     promotes_with_addons = False
     """Whether a promoted registration gets its available add-ons at once, as since rules version 13."""
+    office_has_last_word = False
+    """Whether staff skip a paused waitlist, and waiting tickets get lowered prices, as since rules 16."""
+
+    def _apply_command(
+        self, event: ModelEvent | None, envelope: Envelope, offset: int, new_id: str
+    ) -> FactsOrRefusals:
+        if event is not None:
+            event.skips_queue = (
+                self.office_has_last_word
+                and envelope.actor is Actor.ORGANIZER
+                and isinstance(envelope.body, commands.Register | commands.Move | commands.ChooseAddOn)
+                and event.status is EventStatus.CLOSED
+                and not allows_promotions(event)
+            )
+        return super()._apply_command(event, envelope, offset, new_id)
 
     def _handlers(self) -> dict[type[commands.Command], Any]:
         return super()._handlers() | {
+            commands.Approve: self._admit_waiting,
             commands.ChooseAddOn: self._choose_addon,
             commands.RecordPayment: self._pay,
         }
@@ -230,14 +263,46 @@ class TicketingReferenceModel(ReferenceModel):
             if waiter.addon is None:
                 if self.promotes_with_addons:
                     self._give_free_addons(event, registration)
+                self._lower_order_prices(event, registration)
                 self._admit(event, registration)
             else:
                 kind = FactKind.ADDON_PROMOTED
+                self._lower_price(event, waiter.addon)
                 self._grant_addon(event, registration, waiter.addon, waiter.addon.price)
                 self._sync_deadline(registration)
                 registration.version += 1
             facts.append(ModelFact(kind, registration.id, tuple(skipped.values())[:SKIPPED_SHOWN]))
         return facts
+
+    def _admit_waiting(
+        self, event: ModelEvent, envelope: Envelope, body: commands.Approve, *_: Any
+    ) -> FactsOrRefusals:
+        """Give a waitlisted order its seats out of turn. The model has no applications."""
+        registration, refusals = self._find_for_change(event, envelope, body.registration)
+        refusals |= ended_refusals(event) | ({Refusal.EVENT_ENDED} if self.now >= event.ends_ms() else set())
+        if registration is None or refusals:
+            return refusals
+        if not body.ahead_of_waitlist or registration.status not in ACTIVE:
+            return {Refusal.NOT_APPLIED}
+        if envelope.actor is Actor.REGISTRANT:
+            return {Refusal.ORGANIZER_MUST_CONFIRM}
+        if registration.status in SEATED:
+            return []
+        raised = add_missing_seats(event, event.needs(registration))
+        self._give_free_addons(event, registration)
+        self._lower_order_prices(event, registration)
+        self._admit(event, registration)
+        return [*raised, ModelFact(FactKind.REGISTRATION_PROMOTED, registration.id)]
+
+    def _lower_order_prices(self, event: ModelEvent, registration: ModelRegistration) -> None:
+        if registration.paid < sum(item.price for item in registration.capacity_items()):
+            for item in registration.active_items():
+                self._lower_price(event, item)
+
+    def _lower_price(self, event: ModelEvent, item: ModelItem) -> None:
+        if self.office_has_last_word:
+            code = codes_of(event).get(item.code or "")
+            item.price = min(item.price, self._price(event, item.ticket_type, code))
 
     def _give_free_addons(self, event: ModelEvent, registration: ModelRegistration) -> None:
         registration.status = Status.CONFIRMED
@@ -393,6 +458,8 @@ class TicketingReferenceModel(ReferenceModel):
         is_buyer = envelope.actor is Actor.REGISTRANT
         spec = event.spec
         refusals = self._sales_refusals(event, is_buyer) | self._code_refusals(event, body, is_buyer)
+        if body.while_closed and not is_buyer and event.status is EventStatus.CLOSED:
+            refusals.discard(Refusal.NOT_OPEN)
         refusals |= form_refusals(spec, body.form_version) | self._choice_refusals(event, body)
         for key in (*body.ticket_types, *(addon.ticket_type for addon in body.addons or ())):
             refusals |= ticket_type_refusals(spec, key, is_buyer, self.now)
@@ -416,7 +483,8 @@ class TicketingReferenceModel(ReferenceModel):
         )
         registration.method = self._payment_method(event, body)
         registration.memberships = memberships
-        if event.has_room(needs) and not must_queue(event, needs):
+        is_ahead = bool(body.ahead_of_waitlist) and not is_buyer
+        if is_ahead or (event.has_room(needs) and not must_queue(event, needs)):
             registration.status = Status.CONFIRMED
         elif spec.waitlist is None or any(event.capacity(pool) < count for pool, count in needs.items()):
             return {Refusal.FULL}
@@ -434,6 +502,9 @@ class TicketingReferenceModel(ReferenceModel):
             item.addon_status = self._addon_status(event, registration, addon.ticket_type, registration)
             item.active = item.addon_status != "full"
             registration.items.append(item)
+        event.registrations.remove(registration)  # the add-ons were decided by the capacities as they were
+        raised = add_missing_seats(event, needs) if is_ahead else []
+        event.registrations.append(registration)
         if spec.codes_by_ticket_type:
             self._use_code(event, registration)
         if registration.status is Status.WAITLISTED:
@@ -441,7 +512,8 @@ class TicketingReferenceModel(ReferenceModel):
             return [ModelFact(FactKind.REGISTRATION_WAITLISTED, new_id)]
         self._admit(event, registration)
         held = registration.status is Status.HELD
-        return [ModelFact(FactKind.REGISTRATION_HELD if held else FactKind.REGISTRATION_CONFIRMED, new_id)]
+        kind = FactKind.REGISTRATION_HELD if held else FactKind.REGISTRATION_CONFIRMED
+        return [*raised, ModelFact(kind, new_id)]
 
     def _sales_refusals(self, event: ModelEvent, is_buyer: bool) -> set[Refusal]:
         refusals = ended_refusals(event) | (window_refusals(event.spec, self.now) if is_buyer else set())
@@ -500,7 +572,7 @@ class TicketingReferenceModel(ReferenceModel):
             bundle[0].code = name
             for item in bundle:
                 if covers(code, item.ticket_type) and code.discount is not None:
-                    item.price = code.discount.applied(item.price)
+                    item.price, item.code = code.discount.applied(item.price), name
 
     # -- changes to a registration ----------------------------------------------------------------
 
@@ -595,6 +667,7 @@ class TicketingReferenceModel(ReferenceModel):
             requested_offset=offset,
             addon_status=status,
         )
+        item.code = ticket.code if code is not None and covers(code, body.ticket_type) else None
         if status == "given":
             self._grant_addon(event, registration, item, price)
         registration.items = [*(other for other in registration.items if other.number != number), item]

@@ -227,6 +227,7 @@ INTERLUDES = {
     "event awaits a new date": Interlude(postponed_by=timedelta(days=1), awaits_date=True),
     "event is brought forward": Interlude(postponed_by=-timedelta(hours=1)),
     "price rises": Interlude(Sale(ticket_type={"price": {"amount_minor": 7200}})),
+    "price falls": Interlude(Sale(ticket_type={"price": {"amount_minor": 2400}})),
     "VAT is corrected": Interlude(Sale(ticket_type={"tax_percent": 7})),
     "terms worsen": Interlude(Sale(event={"refund_steps": ({"hours": 24, "percent": 30},)})),
     "places run out": Interlude(Sale(quota=0)),

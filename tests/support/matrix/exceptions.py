@@ -42,6 +42,7 @@ class Rule(Enum):
     """A rule that applies to a way but not to the checkout."""
 
     KEEPS_LIST_PRICE = auto()  # price changes since the order do not apply
+    GETS_LOWERED_PRICE = auto()  # except for a price that has fallen
     KEEPS_TERMS = auto()  # changes of the refund terms since the order do not apply
     DEDUCTS_REFUNDED_DAYS = auto()  # cancelled days are not charged
     PAYS_FOR_PAST_DAYS = auto()  # there is no reduction for joining late
@@ -142,6 +143,11 @@ EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
             Policy.REQUIRED_ANSWER,
             Rule.KEEPS_LIST_PRICE,
         ),
+    ),
+    (
+        "Nobody who has waited for a seat is asked for more than the event's page shows.",
+        (*APPROVALS, *DRAWS, Way.WAITLIST),
+        (Rule.GETS_LOWERED_PRICE,),
     ),
     (
         "The end of the sale stops only further orders, entries, tickets and extras.",

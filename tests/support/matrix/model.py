@@ -242,6 +242,8 @@ class Model:
             else item["category"]
         )
         price = _price(original_type if keeps_price else self._sale.ticket_types[type_key])
+        if Rule.GETS_LOWERED_PRICE in self._differences:
+            price = min(price, _price(self._sale.ticket_types[type_key]))
         if not self._has_explicit_price(item):
             price = item.get("price_minor", price)
         price = 0 if Rule.PREPAID in self._differences else int(price * self._charged_fraction(item))

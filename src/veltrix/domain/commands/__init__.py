@@ -254,6 +254,8 @@ class Register(Struct):
     first_sold_ms: int | UnsetType = UNSET
     """In a rebooking, the date of sale of the old registration."""
     member: MemberProof | UnsetType = UNSET
+    ahead_of_waitlist: bool | UnsetType = UNSET
+    """Lets an organizer seat the tickets whoever waits. Missing seats are added to the event."""
 
 
 class Approve(Struct, frozen=True):
@@ -264,6 +266,8 @@ class Approve(Struct, frozen=True):
 
     registration: str
     declined_person: str | UnsetType = UNSET
+    ahead_of_waitlist: bool | UnsetType = UNSET
+    """As in `Register`. The registration may then also be a waitlisted one."""
 
 
 class Decline(Struct, frozen=True):

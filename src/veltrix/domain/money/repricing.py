@@ -136,6 +136,33 @@ def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> N
         after.items = repriced.items
 
 
+def apply_lowered_prices(event: Event, after: Registration) -> None:
+    """Give an order that has waited the list prices that have fallen since, unless the order is paid."""
+    repriced = replace(after)
+    for _ in range(2):  # the second round ranks tickets for quantity discounts by their new prices
+        repriced.items = tuple(with_lowered_price(event, repriced, ticket) for ticket in repriced.items)
+    is_paid = after.spendable_minor() >= sum(item.price_minor for item in after.items if item.has_place)
+    if not is_paid and _prices_minor(repriced) < _prices_minor(after):
+        after.items = repriced.items
+
+
+def with_lowered_price(event: Event, order: Registration, ticket: Ticket) -> Ticket:
+    """Return the ticket at its type's current price with its discounts, unless that price is higher.
+
+    Donations and the prices that buyers choose stay. So does whatever the organizer has waived.
+    """
+    ticket_type = event.spec.ticket_type(ticket.ticket_type)
+    if not (ticket.active and ticket_type) or ticket.donation or ticket_type.minimum_minor is not None:
+        return ticket
+    code = find_code(event.spec, ticket.code) if ticket.code else None
+    repriced = reprice_ticket(event, order, ticket, ticket_type, code)
+    return min(repriced, ticket, key=_minor_without_quantity_discount)
+
+
+def _minor_without_quantity_discount(ticket: Ticket) -> int:
+    return ticket.group_price.single_minor if ticket.group_price else ticket.price_minor
+
+
 def _late_join(spec: EventSpec, now_ms: int) -> LateJoin:
     return LateJoin(now_ms, tuple(day.key for day in spec.coming_days(now_ms)))
 

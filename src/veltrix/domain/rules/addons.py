@@ -178,7 +178,7 @@ def _addon_status(
     if (
         free_seats is not None
         and has_room(free_seats, needed_seats)
-        and not must_queue(event, needed_seats, free_seats)
+        and (context.skips_queue or not must_queue(event, needed_seats, free_seats))
     ):
         return AddOnStatus.GIVEN
     waitlist = event.event.spec.waitlist

@@ -333,7 +333,9 @@ def _apply_move(
         return refused(Refusal.PAYMENT_REFUSED, detail)
     # Count one seat in each pool that the new kind uses and the old kind does not.
     needed_seats.update(dict(event.need_of((kind,))).keys() - dict(event.need_of((ticket.kind,))).keys())
-    if not can_extend(event, registration, tuple(sorted(needed_seats.items()))):
+    if not can_extend(
+        event, registration, tuple(sorted(needed_seats.items())), skips_queue=context.skips_queue
+    ):
         target = f"slot {slot!r}" if slot else f"category {type_key!r}"
         return refused(Refusal.FULL, f"there is no room in {target}")
     if ticket.addon is UNSET or ticket.held_until_ms is not None:
@@ -371,7 +373,9 @@ def add_ticket(context: Context, body: AddTicket) -> StepResult:
     if isinstance(slot, StepResult):
         return slot
     needed_seats = event.need_of((ticket_kind_key(body.ticket_type, slot),) * ticket_type.item_count)
-    if registration.status in SEATED and not can_extend(event, registration, needed_seats):
+    if registration.status in SEATED and not can_extend(
+        event, registration, needed_seats, skips_queue=context.skips_queue
+    ):
         return refused(Refusal.FULL, f"there is no room in category {body.ticket_type!r}")
     ticket = Ticket(event.next_ticket_number, body.ticket_type, ticket_type.price_minor, ticket_type.currency)
     ticket.slot = slot or UNSET

@@ -10,14 +10,16 @@ from dataclasses import dataclass
 
 from msgspec import UNSET, UnsetType
 
-from veltrix.domain.commands import Envelope, Register
+from veltrix.domain.commands import Actor, Envelope, Register
 from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.orders.registration import Registration, Ticket
 from veltrix.domain.outcomes import Refusal, StepResult
+from veltrix.domain.overtaking import has_draw_priority
 from veltrix.domain.policies import OVERRIDES, Policy, SalesChannel
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState, PartitionState
+from veltrix.domain.waitlist_promotion import is_waitlist_paused
 
 
 @dataclass(slots=True)
@@ -84,6 +86,21 @@ class Context:
     def enforces(self, policy: Policy) -> bool:
         """Return whether a sales restriction applies to this command's channel."""
         return policy not in OVERRIDES[self.channel]
+
+    @property
+    def has_draw_priority(self) -> bool:
+        return has_draw_priority(self.event, self.event_state.registrations.values(), self.now_ms)
+
+    @property
+    def skips_queue(self) -> bool:
+        """Whether staff give out free seats, which the paused waitlist would leave empty."""
+        return (
+            self.envelope.actor is Actor.ORGANIZER
+            and is_waitlist_paused(self.event)
+            and self.has(Fix.STAFF_GIVE_IDLE_SEATS)
+            and self.channel in (SalesChannel.ORGANIZER, SalesChannel.BOX_OFFICE)
+            and not self.has_draw_priority
+        )
 
     def fact(
         self,

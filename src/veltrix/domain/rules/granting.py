@@ -31,6 +31,7 @@ from veltrix.domain.rules.addons import redecide_addons
 from veltrix.domain.rules.admission import person_limit_refusal, waitlist_refusal
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.memberships import reinstatement_refusal
+from veltrix.domain.rules.overtaking import make_room
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.cancelled_days import called_off_reason, tickets_on_cancelled_days
 from veltrix.domain.slots.schedule import closed_slots
@@ -150,6 +151,7 @@ def promotions(version: int, event: EventState, now_ms: int, most: int, *, offer
         most,
         offering=offering,
         as_planned=version < Fix.UNKNOWN_TIMES.since,
+        lowers_prices=version >= Fix.LOWERED_PRICES.since,
         readmit=lambda after: _keep_usable_tickets(
             event, after, after.tickets_and_donations(), now_ms, SalesChannel.WAITLIST
         ),
@@ -193,12 +195,16 @@ def seat_winner(context: Context, after: Registration, reason: str) -> Fact:
     return _seat_party(context, after, reason)
 
 
-def seat_or_waitlist(context: Context, after: Registration, reason: str) -> StepResult:
+def seat_or_waitlist(
+    context: Context, after: Registration, reason: str, *, ahead_of_waitlist: bool = False
+) -> StepResult:
     """Treat a readmitted order like a new one: it gets seats that nobody waits for, or joins the waitlist."""
     event = context.event_state
-    if not can_seat(event, event.need_of(after.ticket_kinds())):
+    if not can_seat(event, event.need_of(after.ticket_kinds()), skips_queue=context.skips_queue):
         after.items = _with_next_price_steps(context, after)
-    if can_seat(event, event.need_of(after.ticket_kinds())):
+    if ahead_of_waitlist:
+        return make_room(context, accepted(_seat_party(context, after, reason)))
+    if can_seat(event, event.need_of(after.ticket_kinds()), skips_queue=context.skips_queue):
         return accepted(_seat_party(context, after, reason))
     return waitlist_refusal(context, after.ticket_kinds()) or accepted(join_waitlist(context, after, reason))
 
@@ -209,7 +215,7 @@ def _seat_party(context: Context, after: Registration, reason: str) -> Fact:
     free_seats = event.free_seats()
     take_seats(free_seats, event.need_of(after.ticket_kinds()))
     after.items = tuple(redecide_addons(context, after.items, free_seats))
-    give_seats(event, after, context.now_ms)
+    give_seats(event, after, context.now_ms, lowers_prices=context.has(Fix.LOWERED_PRICES))
     is_held = after.status is RegistrationStatus.HELD
     fact_kind = FactKind.REGISTRATION_HELD if is_held else FactKind.REGISTRATION_CONFIRMED
     return context.fact(fact_kind, after, reason=reason)

@@ -19,7 +19,7 @@ from veltrix.domain import limits
 from veltrix.domain.accounts.account import Account, MoneySource, ReceivedPayment
 from veltrix.domain.accounts.amounts import split_proportionally, take_in_order
 from veltrix.domain.codes import find_code, times_used
-from veltrix.domain.commands import Register
+from veltrix.domain.commands import Invited, Register
 from veltrix.domain.draws.model import DrawPhase, Entry
 from veltrix.domain.events.event import AccessCode, EventStatus
 from veltrix.domain.facts import APPLICATION_REPLACED, FactKind
@@ -74,6 +74,7 @@ from veltrix.domain.rules.admission import (
 from veltrix.domain.rules.context import Context, accepted, refused, tag_with_device
 from veltrix.domain.rules.lookup import active_addons, next_version, payment_of
 from veltrix.domain.rules.memberships import new_order_refusal
+from veltrix.domain.rules.overtaking import make_room
 from veltrix.domain.rules.seats.assigning import record_requested_seats
 from veltrix.domain.rules.slots.choosing import ordered_slot, ticket_kinds, with_chosen_slots
 from veltrix.domain.rules.transfers import with_next_holder
@@ -83,15 +84,25 @@ from veltrix.domain.waitlist_promotion import can_seat, could_ever_fit, give_sea
 
 
 def register(context: Context, body: Register) -> StepResult:
-    """Decide a new registration.
-
-    Accepting an invitation cancels any applications with the same e-mail address, because anybody could have
-    submitted an application under that address.
-    """
+    """Decide a new registration."""
     if body.invitation is UNSET or only_donates(context, body):
-        return tag_with_device(body.device, _register(context, body, replaced=()))
+        decided = tag_with_device(body.device, _register(context, body, replaced=()))
+    else:
+        decided = _accept_invitation(context, body, body.invitation)
+    if decided.refusal is not None or not _is_ahead_of_waitlist(context, body):
+        return decided
+    decided = make_room(context, decided)
+    return decided if decided.refusal is None else _record_refusal(context, body, decided)
+
+
+def _is_ahead_of_waitlist(context: Context, body: Register) -> bool:
+    return body.ahead_of_waitlist is True and not context.by_registrant
+
+
+def _accept_invitation(context: Context, body: Register, invitation: Invited) -> StepResult:
+    """Register, and cancel any applications with the same e-mail address, which anybody could have sent."""
     applications = []
-    for application_id in dict.fromkeys(body.invitation.applications):
+    for application_id in dict.fromkeys(invitation.applications):
         application = context.event_state.registrations.get(application_id)
         if (
             application
@@ -147,7 +158,8 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         return _enter_draw(context, body)
     if refusal := refusal or person_limit_refusal(context, body.person, people, replaced):
         return _record_refusal(context, body, refusal)
-    is_seated = can_seat(event, event.need_of(ticket_kinds(body)))
+    need = event.need_of(ticket_kinds(body))
+    is_seated = can_seat(event, need, skips_queue=context.skips_queue) or _is_ahead_of_waitlist(context, body)
     if not is_seated and (refusal := _price_step_refusal(context, body) or _waitlist_refusal(context, body)):
         return _record_refusal(context, body, refusal)
     status = RegistrationStatus.CONFIRMED if is_seated else RegistrationStatus.WAITLISTED

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Annotated
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Approve, Decline
@@ -31,6 +31,8 @@ DeclineNote = Annotated[str, Meta(max_length=limits.DECLINE_NOTE_MAX_CHARS)]
 
 class ApproveBody(msgspec.Struct, forbid_unknown_fields=True):
     """Approve an application."""
+
+    ahead_of_waitlist: bool | UnsetType = UNSET
 
 
 class DeclineBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -58,10 +60,12 @@ class ApplicationOperations:
         "Approve an application (organizers only)",
         "The registration is confirmed, or held for `approval_days` until it is paid. Without free seats it"
         " joins the end of the waitlist. If that is not possible, nothing changes. A declined application"
-        " can be approved too.",
+        " can be approved too. With `ahead_of_waitlist`, an application or a waitlisted registration gets its"
+        " seats at once.",
         Audience.NOBODY,  # nobody without an API key
         {},  # the example body
         *_PROBLEMS,
+        Refusal.DRAW_HAS_PRIORITY,
         Refusal.FULL,
         Refusal.ALREADY_REGISTERED,
         Refusal.TICKETS_PER_PERSON,
@@ -75,12 +79,13 @@ class ApplicationOperations:
         self, request: HttpRequest, body: ApproveBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
         registration = access.registration
-        command = Approve(registration.id)
+        declined_person: str | UnsetType = UNSET
         if registration.status is RegistrationStatus.DECLINED:
             # Erased data decrypts to None.
             if None in await decrypt_payloads(self._vault, registration.event, [registration.payload]):
                 raise Problem("person_erased")
-            command = Approve(registration.id, declined_person=registration.person)
+            declined_person = registration.person
+        command = Approve(registration.id, declined_person, body.ahead_of_waitlist or UNSET)
         return await self._registrations.submit_action(request, "approve", access, command, body)
 
     @change_operation(

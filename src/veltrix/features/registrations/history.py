@@ -26,6 +26,7 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import (
     ACCOUNT_SETTLED,
     ADDRESS_CORRECTED,
+    ADMITTED_AHEAD,
     APPLICATION_WITHDRAWN,
     APPROVED,
     CHARGEBACK,
@@ -109,6 +110,7 @@ _REASONS_SHOWN_AS_KIND: Final = frozenset(
         TICKET_ENDED,
         SEATS_CHANGED,
         APPROVED,
+        ADMITTED_AHEAD,
         APPLICATION_WITHDRAWN,
         ENTRY_WITHDRAWN,
         WITHDRAWAL_DEFERRED,
@@ -150,8 +152,8 @@ _LogPosition = tuple[int, int]
 
 class HistoryEntry(msgspec.Struct, kw_only=True):
     """A history entry. `kind` is that of the fact (`registration.confirmed`), or one of `address_corrected`,
-    `ticket_added`, `approved`, `application_withdrawn`, `entry_withdrawn`, `spots_changed`, `mail`,
-    `ticket_ended`, `note.changed` and
+    `ticket_added`, `approved`, `admitted_ahead` (of the waitlist), `application_withdrawn`,
+    `entry_withdrawn`, `spots_changed`, `mail`, `ticket_ended`, `note.changed` and
     `request`: a change by the API's `operation`. `other_refund_account`: the account `iban` was entered for
     refunds, although the money was `paid_from` others.
 
@@ -333,7 +335,8 @@ class HistoryOperations:
         unknown."""
         fact = numbered.fact
         position = (numbered.partition, numbered.offset)
-        if fact.kind in _AUTOMATIC_FACTS or fact.reason in (CLOCK_CORRECTED, ERASURE):
+        is_automatic = fact.kind in _AUTOMATIC_FACTS and fact.reason != ADMITTED_AHEAD
+        if is_automatic or fact.reason in (CLOCK_CORRECTED, ERASURE):
             return Actor.SYSTEM.value, None
         if position in audit_by_position:
             return Actor.ORGANIZER.value, audit_by_position[position].name

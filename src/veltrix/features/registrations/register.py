@@ -264,6 +264,7 @@ class RegisterHandler:
             "only_together",
             Refusal.ALREADY_REGISTERED,
             Refusal.TICKETS_PER_PERSON,
+            Refusal.DRAW_HAS_PRIORITY,
             Refusal.FULL,
             Refusal.WAITLIST_FULL,
             *UNPAID_REFUSALS,
@@ -300,7 +301,7 @@ class RegisterHandler:
             require_scope(request.key, Scope.WRITE)
             if request.key.organizer != cached_event.event.organizer:
                 raise Problem("unknown_event")
-        if body.arrangement is not UNSET or body.paid is True or body.mail is False:
+        if body.arrangement is not UNSET or body.paid is True or body.mail is False or body.ahead_of_waitlist:
             await self._check_organizer_fields(request, cached_event, body)
         envelope = await self.prepare_order(request, identity, cached_event, body, shown_total_minor)
         if isinstance(envelope, DecidedCommand):
@@ -366,8 +367,8 @@ class RegisterHandler:
     ) -> None:
         """Raise `Problem` unless the caller may use the organizer-only fields.
 
-        `arrangement` overrides the payment terms, `paid` records the payment at once, and `mail` can turn off
-        the confirmation.
+        `arrangement` overrides the payment terms, `paid` records the payment at once, `mail` can turn off
+        the confirmation, and `ahead_of_waitlist` overtakes those who wait.
         """
         if request.key is None:
             raise Problem("organizers_only")
@@ -542,6 +543,7 @@ class RegisterHandler:
                 cached_event.event, body.invitation, register.person
             )
         register.arrangement, register.while_closed = body.arrangement, body.while_closed or UNSET
+        register.ahead_of_waitlist = body.ahead_of_waitlist or UNSET
         if body.paid is True and register.source is not Source.PUBLIC:
             register.arrangement, register.paid = Arrangement.PAY_LATER, True
         if body.payment:

@@ -172,6 +172,7 @@ class RegisterBody(msgspec.Struct, forbid_unknown_fields=True):
     while_closed: bool | UnsetType = UNSET
     referral: str | UnsetType | None = UNSET
     membership_proof: MembershipProof | UnsetType = UNSET
+    ahead_of_waitlist: bool | UnsetType = UNSET
 
 
 def check_register(body: RegisterBody, private_domains: Collection[str] = ()) -> tuple[str, list[FieldFault]]:

@@ -69,6 +69,7 @@ REFUSALS: Final[dict[str, int]] = {
     Refusal.TICKETS_PER_PERSON: 409,
     Refusal.FULL: 409,
     Refusal.WAITLIST_FULL: 409,
+    Refusal.DRAW_HAS_PRIORITY: 409,
     Refusal.MAILBOX_UNPAID: 409,
     Refusal.NETWORK_UNPAID: 409,
     Refusal.ENTRY_LOCKED: 409,

@@ -17,9 +17,11 @@ from typing import Final
 
 from msgspec import UNSET
 
+from veltrix.domain.commands import Actor, AddTicket, Approve, ChooseAddOn, Envelope, Move, Register
 from veltrix.domain.events.event import Event, EventStatus, WaitlistMode
 from veltrix.domain.facts import (
     ADDRESS_CORRECTED,
+    ADMITTED_AHEAD,
     APPROVED,
     DAYS_CANCELLED,
     DRAWN,
@@ -155,6 +157,25 @@ class _EventModel:
         draw = self.event.draw
         return bool(draw and not draw.finished_ms and any(pool.key in need for pool in draw.pools or ()))
 
+    @property
+    def is_waitlist_paused(self) -> bool:
+        waitlist = self.event.spec.waitlist
+        return self.event.status is EventStatus.CLOSED and not (waitlist and waitlist.promote_after_close)
+
+    @property
+    def promotes(self) -> bool:
+        return self.event.status in (EventStatus.OPEN, EventStatus.CLOSED) and not self.is_waitlist_paused
+
+    def has_waiting_entries(self, now_ms: int) -> bool:
+        """Return whether a draw has closed, and has entries that are undecided or on the waitlist."""
+        terms, progress = self.event.spec.draw, self.event.draw
+        if terms is None or (progress is None and now_ms < terms.closes_ms):
+            return False
+        waiting = (
+            self.registrations[waiter.registration] for waiter in self.waiting.values() if waiter.is_party
+        )
+        return not (progress and progress.finished_ms) or any(order.entry for order in waiting)
+
     def fits(self, need: _Need) -> bool:
         for pool, count in need.items():  # noqa: SIM110 - hot path; twice as fast as all()
             if self.capacity.get(pool, 0) - self.taken[pool] < count:
@@ -170,8 +191,8 @@ class CapacityModel:
         self.now_ms = 0
         self.rules_version = 1
 
-    def read(self, numbered: NumberedFact) -> Iterator[str]:
-        """Apply a fact and report what is wrong with it."""
+    def read(self, numbered: NumberedFact, command: Envelope | None = None) -> Iterator[str]:
+        """Apply a fact of the command's decision, and report what is wrong with the fact."""
         fact, where = numbered.fact, f"fact {numbered.partition}-{numbered.seq}"
         self.now_ms = numbered.log_time_ms
         self.rules_version = fact.rules_version or self.rules_version
@@ -194,10 +215,13 @@ class CapacityModel:
             self.rules_version >= Fix.UNIFORM_SALE_CHECKS.since
             and fact.kind is not FactKind.REGISTRATION_RECEIVED
         )
+        is_chosen = _is_chosen(model, command, before, registration) and not model.has_waiting_entries(
+            self.now_ms
+        )
         for violation in chain(
             _check_transition(fact, before, registration, self.now_ms, spec.effective_end_ms()),
             _check_check_in_limits(model, fact, registration),
-            _check_seat_priority(model, fact, before, registration),
+            _check_seat_priority(model, fact, before, registration, is_chosen=is_chosen),
             wrong_tickets(spec, fact, before, registration),
             wrong_slots(spec, fact, before, registration) if spec.programme else (),
             unusable_tickets(spec, before, registration, self.now_ms) if checks_ticket_times else (),
@@ -214,13 +238,7 @@ class CapacityModel:
         """
         models = [self.models[event]] if event else self.models.values()
         for model in models:
-            waitlist = model.event.spec.waitlist
-            promotes_after_close = (
-                model.event.status is EventStatus.CLOSED
-                and waitlist is not None
-                and waitlist.promote_after_close
-            )
-            if model.event.status is not EventStatus.OPEN and not promotes_after_close:
+            if not model.promotes:
                 continue
             if self.now_ms >= model.event.spec.effective_end_ms():  # the event has ended, but its status lags
                 continue
@@ -274,12 +292,13 @@ def check_seats(
     facts: Iterable[NumberedFact],
     continued: Mapping[str, int] | None = None,
     counts: Iterable[ObservedSeatCounts] = (),
+    commands: Mapping[int, Envelope] | None = None,
 ) -> Iterator[str]:
     """Check the capacity rules for the facts of one partition, and the seat counts that clients read.
 
     One command promotes, or removes as lapsed, only a limited number of waitlisted parties. If it leaves
     others waiting for free seats, a `ContinuePromotions` command must follow. `continued` maps each event to
-    the offset of its last such command.
+    the offset of its last such command. `commands`, by offset, show where an organizer chose to overtake.
     """
     model = CapacityModel()
     pending_counts = deque(sorted(counts, key=lambda count: count.offset))
@@ -289,13 +308,25 @@ def check_seats(
         kinds: set[FactKind] = set()
         event = ""
         advances_waitlist = False
+        command = commands.get(offset) if commands else None
+        raised: list[str] = []
         for numbered in decision:
+            if numbered.fact.event_after and command and isinstance(command.body, Register | Approve):
+                capacity = model.models[numbered.fact.event].capacity
+                raised = [
+                    pool.key
+                    for pool in numbered.fact.event_after.spec.pools
+                    if pool.capacity != capacity[pool.key]
+                ]
             advances_waitlist |= (
                 numbered.fact.kind in _PROMOTION_FACTS or numbered.fact.reason in _LAPSE_REASONS
             )
             kinds.add(numbered.fact.kind)
             event = numbered.fact.event
-            yield from model.read(numbered)
+            yield from model.read(numbered, command)
+        for pool in raised:
+            if model.models[event].fits({pool: 1}):
+                yield f"the admission at offset {offset} adds more seats to {pool} than it takes"
         if event and (advances_waitlist or kinds & _SEAT_FREEING_FACTS):
             where = f"after the decision at {numbered.partition}/{offset}"
             for violation in model.missed_promotions(event):
@@ -419,11 +450,29 @@ def _check_check_in_limits(model: _EventModel, fact: Fact, after: Registration) 
                 yield f"seat {ticket.number} came {visits.times} times to {check_in_list.key!r}"
 
 
+def _is_chosen(
+    model: _EventModel, command: Envelope | None, before: Registration | None, after: Registration
+) -> bool:
+    """Return whether an organizer chose this order: by an option, or while the waitlist is paused."""
+    if command is None or command.actor is not Actor.ORGANIZER or model.rules_version < Since.OVERTAKING:
+        return False
+    match command.body:
+        case Register(order=rebooked_order, ahead_of_waitlist=is_ahead) if before is None:
+            return bool(is_ahead) or (model.is_waitlist_paused and not rebooked_order)
+        case Approve(registration=after.id, ahead_of_waitlist=True):
+            return True
+        case Approve(after.id) | AddTicket(after.id) | Move(after.id) | ChooseAddOn(after.id):
+            return model.is_waitlist_paused
+    return False
+
+
 def _check_seat_priority(
-    model: _EventModel, fact: Fact, before: Registration | None, after: Registration
+    model: _EventModel, fact: Fact, before: Registration | None, after: Registration, *, is_chosen: bool
 ) -> Iterator[str]:
-    """Check that a registration gets only seats that are free and that no earlier party has a claim to."""
+    """Check that a registration gets only free seats, and overtakes only if an organizer has chosen it."""
     need = model.additional_need(before, after)
+    if fact.reason == ADMITTED_AHEAD and not is_chosen:
+        yield "is admitted ahead of the waitlist, without the organizer's choice or ahead of a draw"
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED and before is not None:
         # A transfer has two facts. Remember what the giver releases, to check the recipient's fact next.
         model.transferred = {
@@ -436,7 +485,7 @@ def _check_seat_priority(
         if (
             model.fits(wanted)
             and not model.is_reserved_for_draw(wanted)
-            and _waiter_with_priority(model, wanted, drawn_arrival) is None
+            and (is_chosen or _waiter_with_priority(model, wanted, drawn_arrival) is None)
         ):
             yield f"must wait for {wanted}, although that is free"
     if not need:
@@ -450,14 +499,19 @@ def _check_seat_priority(
     if model.is_reserved_for_draw(need) and fact.reason != DRAWN:
         yield f"gets {need} outside the draw, after it has closed"
     # A registration is listed if it is on the entry list of the draw.
-    if model.is_reserved_for_draw(need) and after.is_listed():
-        return  # the draw, not the waitlist, sets the order of the entries on its list
+    if is_chosen or (model.is_reserved_for_draw(need) and after.is_listed()):
+        return  # the organizer or the draw sets the order, and not the waitlist
     if fact.kind not in _PROMOTION_FACTS:
         overtaken = _waiter_with_priority(model, need, drawn_arrival)
         if overtaken is not None:
             yield f"a newcomer gets seats, while {overtaken} waits for them"
         return
-    if model.event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
+    yield from _check_promotion(model, fact, after, need)
+
+
+def _check_promotion(model: _EventModel, fact: Fact, after: Registration, need: _Need) -> Iterator[str]:
+    """Check that the waitlist is running, and that it is the turn of this party or add-on."""
+    if not model.promotes:
         yield f"is promoted in an event that is {model.event.status}"
     addon = next((ticket.addon for ticket in after.items if ticket.number == fact.ticket_number), UNSET)
     arrival = after.arrival if addon is UNSET else addon.arrival

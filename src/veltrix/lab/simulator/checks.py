@@ -19,6 +19,7 @@ from veltrix.domain.accounts.account import RefundStatus
 from veltrix.domain.commands import (
     BeginRefund,
     EndRefund,
+    Envelope,
     IssueInvoice,
     JoinOccurrence,
     LeaveOccurrence,
@@ -28,7 +29,7 @@ from veltrix.domain.commands import (
     ReversePayment,
 )
 from veltrix.domain.credentials import Signer
-from veltrix.domain.facts import FactKind, NumberedFact
+from veltrix.domain.facts import ADMITTED_AHEAD, FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id, split_arrival
 from veltrix.domain.orders.registration import Registration, Source
 from veltrix.domain.outcomes import Decision
@@ -156,7 +157,10 @@ async def check_run(
     counts = seat_counts(exchanges)
     for records in partitions.values():
         violations += check_partition(records)
-        violations += check_seats(records.facts, last_continuations(records), counts[records.partition])
+        commands = await _commands_by_offset(cluster, records.partition)
+        violations += check_seats(
+            records.facts, last_continuations(records), counts[records.partition], commands
+        )
         violations += (*check_swaps(records.decisions, records.facts), *check_private_slots(records.facts))
         violations += check_invoices(records.facts)
         violations += check_money(records.facts, await _money_changes(run, records))
@@ -297,11 +301,15 @@ async def _check_courses(run: FinishedRun) -> list[str]:
     # Skip events whose invitations were sent through the API, because `cluster.invitees` lacks those people.
     paths = {exchange.path for exchange in run.exchanges}
     for records in run.partitions.values():
-        log = await _all_records(cluster.engines.log, records.partition)
-        commands = {record.offset: decode_command(record.value) for record in log}
+        commands = await _commands_by_offset(cluster, records.partition)
         checked = [fact for fact in records.facts if f"/v1/events/{fact.fact.event}/invitations" not in paths]
         violations += check_admission(checked, commands, cluster.invitees)
     return violations
+
+
+async def _commands_by_offset(cluster: Cluster, partition: int) -> dict[int, Envelope]:
+    log = await _all_records(cluster.engines.log, partition)
+    return {record.offset: decode_command(record.value) for record in log}
 
 
 def tickets_of_applicants(exchanges: Iterable[Exchange]) -> Iterator[str]:
@@ -462,7 +470,8 @@ async def _history(
     cancel_paths = {f"/v1/registrations/{link_in(exchange)}/withdraw" for exchange in requests}
     cancel_paths.add(f"/v1/events/{view.event.id}/actions")  # the history lacks these cancellations
     has_unrecorded_cancellations = any(exchange.path in cancel_paths for exchange in run.exchanges)
-    is_stable = not (has_changed_capacity or has_addons or has_unrecorded_cancellations)
+    has_overtaking = any(fact.fact.reason == ADMITTED_AHEAD for fact in facts)
+    is_stable = not (has_changed_capacity or has_addons or has_unrecorded_cancellations or has_overtaking)
     versions = {
         decision.rules_version
         for decision in run.partitions[view.partition].decisions

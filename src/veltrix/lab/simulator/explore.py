@@ -41,6 +41,7 @@ from veltrix.lab.simulator.faults.processes import RollingUpgrade
 from veltrix.lab.simulator.loop import SimulatedLoop, Stalled
 from veltrix.lab.simulator.mail_provider import MailProvider
 from veltrix.lab.simulator.observer import EngineObserver
+from veltrix.lab.simulator.office import Office
 from veltrix.lab.simulator.passes import create_pass_holders
 from veltrix.lab.simulator.plans import Plan, PlannedNemesis, PlannedWorkload, generate_visits, set_sites
 from veltrix.lab.simulator.seats.theatre import Theatre
@@ -69,6 +70,7 @@ FEATURES: Final = {
     "slots": 0.2,
     "spots": 0.2,
     "errands": 0.6,
+    "office": 0.4,
 }
 """The optional features of a run, and the share of seeds that have each.
 
@@ -87,6 +89,7 @@ FEATURES: Final = {
 - `slots`: one more event has time slots. These runs have no rolling upgrade.
 - `spots`: one more event has reserved seats. These runs have no rolling upgrade.
 - `errands`: clients run scripted API calls from `errands.toml`. These runs have no rolling upgrade.
+- `office`: an organizer gives seats ahead of the waitlist. These runs have no rolling upgrade.
 - `quotas`: mail goes through the organizer's account, which has a quota, an outage and bounces.
 
 Runs with a rolling upgrade start with the previous rules, the others with the newest."""
@@ -105,6 +108,7 @@ FIRST_QUOTA_SEED: Final = 20_000
 FIRST_SLOTS_SEED: Final = 30_000
 FIRST_RESERVED_SEATS_SEED: Final = 40_000
 FIRST_ERRANDS_SEED: Final = 50_000
+FIRST_OFFICE_SEED: Final = 60_000
 _FIRST_SEEDS: Final = {
     "courses": FIRST_DISASTER_SEED,
     "draws": FIRST_DISASTER_SEED,
@@ -112,6 +116,7 @@ _FIRST_SEEDS: Final = {
     "slots": FIRST_SLOTS_SEED,
     "spots": FIRST_RESERVED_SEATS_SEED,
     "errands": FIRST_ERRANDS_SEED,
+    "office": FIRST_OFFICE_SEED,
 }
 
 
@@ -193,7 +198,7 @@ def run(seed: int, seconds: float = 20.0, *, tracing: bool = False, faults: Coll
         if "draws" in features_of(seed):
             random = cluster.chance.stream("bounds for draws")
             lowered_limits |= {name: random.choice(values) for name, values in LOWERED_DRAW_LIMITS.items()}
-        if features_of(seed) & {"courses", "draws", "slots", "spots", "errands"}:
+        if features_of(seed) & {"courses", "draws", "slots", "spots", "errands", "office"}:
             strikes = tuple(strike for strike in strikes if strike.fault != RollingUpgrade.name)
         return Plan(seed, seconds, strikes, visits, sites, tuple(lowered_limits.items()), conference)
 
@@ -291,6 +296,8 @@ async def _run_workload(
     )
     if "holders" in features:
         workload.registrants = ChangingRegistrants(cluster, recorder.recent_registrations)
+    if "office" in features:
+        workload.office = Office(cluster, workload.headers, recorder.recent_registrations)
     if "spots" in features:
         workload.theatre = Theatre(cluster, workload.headers)
         await workload.theatre.publish(cluster.chance.dice("spots to publish"), workload.ask)

@@ -22,6 +22,7 @@ from veltrix.lab.simulator.environment import Buggify
 from veltrix.lab.simulator.errands import Errands
 from veltrix.lab.simulator.faults import Nemesis, Strike
 from veltrix.lab.simulator.faults.nemesis import MEAN_PAUSE_S
+from veltrix.lab.simulator.office import Office
 from veltrix.lab.simulator.seats.theatre import Theatre
 from veltrix.lab.simulator.shop import Buyers
 from veltrix.lab.simulator.slots.museum import Museum
@@ -60,6 +61,8 @@ MUSEUM_SHARE: Final = 0.6
 """The share of clients that come for time slots, in runs with slots."""
 ERRANDS_SHARE: Final = 0.2
 """The share of clients that play a scripted sequence of API calls from `errands.toml`, if enabled."""
+OFFICE_SHARE: Final = 0.08
+"""The share of clients that are an organizer who overtakes the waitlist, if enabled."""
 DRAWS_SHARE: Final = 0.6
 """The share of clients that come for a draw, in runs with draws."""
 
@@ -160,6 +163,7 @@ class PlannedWorkload(Workload):
     draws: Draws | None = None
     errands: Errands | None = None
     museum: Museum | None = None
+    office: Office | None = None
     theatre: Theatre | None = None
 
     @property
@@ -209,7 +213,9 @@ class PlannedWorkload(Workload):
         # The optional features each draw their own number. Visitors and changing registrants share the
         # low end of `roll`, and scanners have its high end.
         roll = self.random.random()
-        if self.errands is not None and self.random.random() < ERRANDS_SHARE:
+        if self.office is not None and self.random.random() < OFFICE_SHARE:
+            await self.office.visit(self.random)
+        elif self.errands is not None and self.random.random() < ERRANDS_SHARE:
             await self.errands.visit(self.random)
         elif self.courses is not None and self.random.random() < COURSES_SHARE:
             await self.courses.visit(self.random)

@@ -364,6 +364,14 @@ async def draw_not_due(platform):
     )
 
 
+async def draw_has_priority(platform):
+    draw = await open_draw(platform)
+    await draw.enter()
+    await draw.close()
+    guest = order_body("Grace") | {"ahead_of_waitlist": True}
+    return await platform.organizer.post(f"/v1/events/{draw.event}/registrations", json=guest)
+
+
 async def entry_locked(platform):
     draw = await open_draw(platform)
     entry = (await draw.enter())["registration"]["id"]

@@ -167,6 +167,14 @@ MUTANTS = (
         complaint="a newcomer gets seats",
     ),
     Mutant(
+        "an admission adds a seat for the waitlist",
+        "seats that are added for a chosen person go to nobody else",
+        (Patch("veltrix.domain.overtaking", "{pool: seats for pool", "{pool: seats + 1 for pool"),),
+        complaint="adds more seats to .* than it takes",
+        faults=HARMLESS_FAULTS,
+        features=("office",),
+    ),
+    Mutant(
         "the last in line is promoted first",
         "who came first is served first",
         (

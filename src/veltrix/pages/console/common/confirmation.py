@@ -33,6 +33,8 @@ _ACTIVE_STATUSES: Final = ("confirmed", "held", "waitlisted", "applied", "entere
 _NON_DESTRUCTIVE_CONFIRMATIONS: Final = (
     "open_event",
     "approve_person",
+    "admit_person",
+    "waitlist_person",
     "confirm_person",
     "remind_person",
     "remind_invited",
@@ -73,11 +75,12 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
     preselected: bool = True,
     lines: Sequence[tuple[str, str]] = (),
     options: Sequence[tuple[str, str]] = (),
+    effects: str = "",
 ) -> HttpResponse:
     """Render the confirmation page whose texts are stored under `name`.
 
     - `people`: the number of mail recipients.
-    - `who`, `money`: the values of the texts' placeholders `{who}` and `{money}`.
+    - `who`, `money`, `effects`: the values of the texts' placeholders with these names.
     - `choice`: the name of an extra field and of its label. As a checkbox, it is checked if `preselected`.
     - `options`: the (value, label) pairs of the extra field, with the default first.
     - `note`: a text below the extra field.
@@ -92,7 +95,8 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
     mail_notice = _mail_notice(visitor, fields, name, people)
     control_fields = _CONTROL_FIELDS if announced is None else (*_CONTROL_FIELDS, "change_note")
     # The question's parts, such as its title, become template variables. `{told}` says who gets a mail.
-    parts = {part: text.format(told=mail_notice, who=who, money=money) for part, text in texts[name].items()}
+    values = {"told": mail_notice, "who": who, "money": money, "effects": effects}
+    parts = {part: text.format(**values) for part, text in texts[name].items()}
     return visitor.page(
         "confirmation.html",
         event=event,
@@ -111,7 +115,7 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
         lines=lines,
         page_before=back_url,
         preview=preview,
-        choice_text=texts["choices"][choice].format(money=money, who=who) if choice else "",
+        choice_text=texts["choices"][choice].format(money=money, who=who) if choice and not options else "",
         **parts,
     )
 

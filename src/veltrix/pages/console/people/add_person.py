@@ -1,22 +1,24 @@
 """The dialog in which an organizer registers a guest manually, such as a speaker or a caller.
 
-The form becomes an API request for an order with one ticket and its add-ons. If these have a price, the
-organizer chooses an `arrangement`: free of charge, already paid, or to be paid later.
+The form becomes an API request for an order with tickets of one type and their add-ons. If these have a
+price, the organizer chooses an `arrangement`: free of charge, already paid, or to be paid later.
 """
 
 from __future__ import annotations
 
 from collections.abc import Container
 
-from veltrix.domain.events.programme import row_key_of
+from veltrix.domain.events.programme import row_key_of, ticket_kind_key
 from veltrix.domain.orders.registration import Arrangement
 from veltrix.formats.formatting.number_parsing import whole_number
+from veltrix.formats.texts import language_names
 from veltrix.foundation.schemas.countries import country_names
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.registration_responses import Registered
 from veltrix.foundation.schemas.seat_counts import Seats
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpResponse
+from veltrix.pages.console.common.confirmation import has_confirmed
 from veltrix.pages.console.common.events import read_event
 from veltrix.pages.console.common.forms import price_of
 from veltrix.pages.console.common.pages import (
@@ -33,6 +35,7 @@ from veltrix.pages.console.common.slot_rows import read_slot_rows, slot_names
 from veltrix.pages.console.common.ticket_types import area_names
 from veltrix.pages.console.people.edit_form import blank_sections, parse_section_answers
 from veltrix.pages.console.people.offered_prices import offered_prices
+from veltrix.pages.console.people.overtaking import ask_for_new_guest, has_chosen_to_admit
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 
@@ -56,6 +59,24 @@ class AddPersonPages(PageGroup):
     async def register(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Register the guest. Sale periods, access codes and payment deadlines do not apply."""
         event = await read_event(visitor)
+        with on_problem(self._form, visitor, fields):
+            quantity = _quantity(event, fields)
+            body = await self._order_body(visitor, event, fields, quantity)
+            if has_chosen_to_admit(fields):
+                body["ahead_of_waitlist"] = True
+            elif not has_confirmed(fields) and (kinds := _ticket_kinds(event, fields) * quantity):
+                mails = int(body.get("mail") is not False)
+                if question := await ask_for_new_guest(visitor, self._queries, event, fields, kinds, mails):
+                    return question
+            registered = await visitor.api.call(
+                Registered, "POST", f"/v1/events/{event.id}/registrations", body, key=fields.get("key", "")
+            )
+        return visitor.redirect(f"/console/events/{event.id}/people/{registered.registration.id}", "added")
+
+    async def _order_body(
+        self, visitor: Visitor, event: EventOut, fields: Fields, quantity: int
+    ) -> dict[str, object]:
+        """Return the API's request. Only the first ticket gets the answers and the chosen seat."""
         type_key = fields.get("category", "")
         addons = [
             name.removeprefix(_ADDON_FIELD_PREFIX) for name in fields if name.startswith(_ADDON_FIELD_PREFIX)
@@ -65,19 +86,11 @@ class AddPersonPages(PageGroup):
             parse_section_answers(section, fields, [type_key, *addons, *slot_addons])
             for section in blank_sections(event)
         )
-        # A donation has no attendee to answer questions.
-        is_donation = any(
-            ticket_type.key == type_key and ticket_type.is_donation for ticket_type in event.ticket_types
-        )
-        ticket_body: dict[str, object] = {
-            "category": type_key,
-            "answers": {} if is_donation else ticket_answers,
-            **slot_fields,
-        }
+        ticket_body: dict[str, object] = {"category": type_key, **slot_fields}
         ticket_body |= {"addons": addons} if addons else {}
+        locale = fields.get("locale") or _languages(visitor, event)[0]
         body: dict[str, object] = {
-            "contact": {"name": fields.get("name", ""), "email": fields.get("email", "")},
-            "seats": [ticket_body],  # the order's tickets
+            "contact": {"name": fields.get("name", ""), "email": fields.get("email", ""), "locale": locale},
             "answers": order_answers,
         }
         if event.status == "closed":
@@ -94,12 +107,11 @@ class AddPersonPages(PageGroup):
                     ticket_body |= _paid_price_request(event, fields)
             elif event.holds:  # confirm the free ticket instead of only reserving it
                 body["arrangement"] = Arrangement.FREE
-        with on_problem(self._form, visitor, fields):
-            ticket_body |= await _seat_request(visitor, event, fields.get("spot", ""), type_key)
-            registered = await visitor.api.call(
-                Registered, "POST", f"/v1/events/{event.id}/registrations", body, key=fields.get("key", "")
-            )
-        return visitor.redirect(f"/console/events/{event.id}/people/{registered.registration.id}", "added")
+        first_ticket = ticket_body | await _seat_request(visitor, event, fields.get("spot", ""), type_key)
+        # A donation has no attendee to answer questions.
+        first_ticket["answers"] = ticket_answers if _ticket_kinds(event, fields) else {}
+        body["seats"] = [first_ticket, *[ticket_body | {"answers_later": True}] * (quantity - 1)]
+        return body
 
     async def _form(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         faults = visitor.faults(problem)
@@ -113,6 +125,9 @@ class AddPersonPages(PageGroup):
             problem,
             event=event,
             is_full=not any(pool.free for pool in availability.pools),
+            waiting=availability.waiting,
+            max_quantity=event.tickets_per_registration,
+            languages=[(tag, language_names().get(tag, tag)) for tag in _languages(visitor, event)],
             prices=await offered_prices(visitor, self._queries),
             parts=blank_sections(event),
             slots=[
@@ -128,9 +143,34 @@ class AddPersonPages(PageGroup):
             countries=country_names(visitor.language),
             arrangements=_ARRANGEMENTS if may_arrange else (),
             pays_online=event.payment is not None and event.payment.online is not None,
-            fields={"arrangement": Arrangement.PAY_LATER.value, "mail": "1"} | fields,
+            fields={"arrangement": Arrangement.PAY_LATER.value, "mail": "1", "quantity": "1"} | fields,
             faults={_field_of(pointer): text for pointer, text in faults.items()},
         )
+
+
+def _quantity(event: EventOut, fields: Fields) -> int:
+    """Return how many tickets the guest gets. Raises `Problem` for more than an order may have."""
+    quantity = whole_number(fields.get("quantity") or "1")
+    most = max(1, event.tickets_per_registration // max(1, len(_ticket_kinds(event, fields))))
+    if not quantity:
+        raise invalid_body(FieldFault("/quantity", "too_small", {"least": 1}))
+    if quantity > most:
+        raise invalid_body(FieldFault("/quantity", "too_large", {"most": most}))
+    return quantity
+
+
+def _ticket_kinds(event: EventOut, fields: Fields) -> tuple[str, ...]:
+    """Return the type and slot of each person whom one chosen ticket admits. A donation admits nobody."""
+    type_key = fields.get("category", "")
+    people = next((offered.admits for offered in event.ticket_types if offered.key == type_key), 0)
+    slot = fields.get("slot", "")
+    _, slot_addons = _slot_request(event, slot, type_key)
+    return (ticket_kind_key(type_key, None if slot_addons else slot or None),) * people
+
+
+def _languages(visitor: Visitor, event: EventOut) -> list[str]:
+    """Return the languages in which the event is offered, beginning with that of its title."""
+    return sorted(event.languages or visitor.offered_languages, key=lambda tag: tag != event.title.default)
 
 
 def _slot_request(event: EventOut, slot: str, type_key: str) -> tuple[dict[str, object], list[str]]:
@@ -162,8 +202,8 @@ async def _seat_request(visitor: Visitor, event: EventOut, seat: str, type_key: 
 
 def _field_of(pointer: str) -> str:
     """Return the form field that shows the API's error for this JSON pointer."""
-    if pointer == "/spot":
-        return "spot"
+    if pointer in ("/spot", "/quantity"):
+        return pointer.removeprefix("/")
     return "price" if pointer.endswith("/price_minor") else pointer.removeprefix("/contact/")
 
 

@@ -97,6 +97,12 @@ class Order:
         attendees = (ticket.attendee for ticket in self.registration.items if ticket.attendee)
         return {guest.email: guest for guest in attendees if guest.email and guest.email != buyer_email}
 
+    def held_ids(self, *, whole_booking: bool) -> list[str]:
+        """Return the ids of the registrations that expire unless they are paid or confirmed."""
+        if whole_booking:
+            return [date.registration for date in self.booking.dates if date.status == "held"]
+        return [self.registration.id] if self.registration.status == "held" else []
+
     def title_of(self, ticket: TicketOut) -> str:
         """Return the names of the ticket's type, time slot and seat.
 

@@ -49,6 +49,7 @@ from veltrix.pages.console.people.edit_form import (
     with_unticked_choices,
 )
 from veltrix.pages.console.people.order import Order, api_path, read_order
+from veltrix.pages.console.people.overtaking import ask_for_waiting_order
 from veltrix.pages.console.people.payment_reversal import plan_reversal, reverse_payment
 from veltrix.pages.console.people.person_dialogs import DIALOGS, holder_address, note_fields, person_dialog
 from veltrix.pages.console.people.person_view import person_page
@@ -58,6 +59,7 @@ from veltrix.ports.queries import Queries
 
 _PLAIN_REQUESTS: Final[dict[str, tuple[str, dict[str, Any] | None]]] = {
     "approve": ("approve", {}),
+    "admit": ("approve", {"ahead_of_waitlist": True}),
     "confirm": ("confirm", {}),
     "release": ("release", {}),
     "tickets": ("tickets", {}),  # mail the tickets again
@@ -72,7 +74,7 @@ _PLAIN_REQUESTS: Final[dict[str, tuple[str, dict[str, Any] | None]]] = {
 """The API path (relative to the registration) and request body of each action without form fields."""
 _ACTIONS_TO_CONFIRM: Final = (
     "confirm", "cancel", "cancel_all", "release", "transfer", "move", "remind", "keep", "return",
-    "take_back", "keep_all", "return_all", "enough", "approve", "end-ticket",
+    "take_back", "keep_all", "return_all", "enough", "approve", "end-ticket", "admit",
 )  # fmt: skip
 _SUCCESS_TEXTS: Final = {
     "decline": "declined",
@@ -218,16 +220,10 @@ async def _confirmation(
         note = await _describe_price_change(visitor, order, fields, queries)
     if action == "cancel" and await _is_removal_published(order, queries):
         note = f"{note} {visitor.text['draw']['removal_published']}".strip()
-    # The attendees of the affected tickets: the whole order, or the ticket `seat` with the rest of its group.
-    guest_emails = {
-        ticket.attendee.email
-        for ticket in order.registration.items
-        if ticket.attendee
-        and ticket.status != "cancelled"
-        and fields.get("seat", "") in ("", str(ticket.number), str(ticket.part_of))
-    }
-    name, email = (contact.name, contact.email) if contact else (visitor.text["people"]["erased"], None)
-    recipient_count = _RECIPIENT_COUNTS.get(action, len(set(filter(None, (email, *guest_emails)))))
+    name = contact.name if contact else visitor.text["people"]["erased"]
+    recipient_count = _RECIPIENT_COUNTS.get(action, _count_holders(order, fields.get("seat", "")))
+    if action == "admit":
+        return await ask_for_waiting_order(visitor, queries, order, fields, name, recipient_count)
     other_refund_recipients = _previous_holder_names(order) if action in ("return", "return_all") else ""
     return ask_confirmation(
         visitor,
@@ -241,6 +237,16 @@ async def _confirmation(
         note=note,
         tickets=tickets,
     )
+
+
+def _count_holders(order: Order, number: str) -> int:
+    """Count the addresses of the contact and the attendees: of all tickets, or of this one and its group."""
+    attendees = [
+        ticket.attendee
+        for ticket in order.registration.items
+        if ticket.status != "cancelled" and number in ("", str(ticket.number), str(ticket.part_of))
+    ]
+    return len({person.email for person in (order.view.contact, *attendees) if person and person.email})
 
 
 def _amount_at_stake(visitor: Visitor, order: Order, action: str, typed_amount: int | ParseFailure) -> str:
@@ -337,6 +343,11 @@ async def _perform_action(visitor: Visitor, order: Order, fields: Fields) -> Non
     if request := _post_request_for(visitor, order, fields):
         path, post_body = request
         await visitor.api.post(f"{base}/{path}", post_body, key=key)
+        if fields.get("confirm_order"):  # offered with a payment, which may be only a part
+            for registration_id in order.held_ids(whole_booking=action == "paid_all"):
+                await visitor.api.post(
+                    f"/v1/registrations/{registration_id}/confirm", {}, key=f"{key}/{registration_id}"
+                )
     elif action == "take_back":
         await reverse_payment(visitor, order, fields)
     elif action == "remind":

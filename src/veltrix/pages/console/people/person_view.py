@@ -31,6 +31,7 @@ from veltrix.pages.console.people.answers_view import (
     last_valid_day,
     sort_with_extras,
 )
+from veltrix.pages.console.people.applications import can_decide_applications
 from veltrix.pages.console.people.money_view import documents_view, money_view
 from veltrix.pages.console.people.order import Action, Order, api_path
 from veltrix.pages.console.people.person_rows import status_badge, status_of
@@ -138,6 +139,8 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
     if may_change:
         if registration.status == "confirmed" and order.view.contact and order.view.contact.email:
             yield Action(words["send_tickets"], post={"action": "tickets"}, icon="ticket")
+        if registration.status == "waitlisted" and can_decide_applications(order.event):
+            yield Action(visitor.text["overtaking"]["admit"], post={"action": "admit"}, icon="check")
         if registration.status == "held":
             yield Action(words["confirm"], post={"action": "confirm"}, icon="check")
             yield Action(words["release"], post={"action": "release"}, icon="clock")

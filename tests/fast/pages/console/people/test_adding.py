@@ -184,7 +184,7 @@ async def test_the_amount_that_the_dialog_showed_is_recorded_although_the_price_
         event = await create_course_with_first_day_cancelled(platform, PAID_EVENT["categories"])
         member = await sign_in()
         page = await member.open(f"/console/events/{event}/add")
-        assert "Records €37.50 as received" in page
+        assert "Records €37.50 as received for each ticket" in page
         assert 'name="shown_minor" value="3750"' in page
         await platform.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={"refund": True})
         await asyncio.sleep(0.01)

@@ -1,0 +1,31 @@
+"""Runs the fault simulator on seeds in which an organizer gives seats ahead of the waitlist."""
+
+from collections import Counter
+from itertools import islice
+
+import pytest
+
+from veltrix.domain.commands import Approve, Register
+from veltrix.domain.facts import ADMITTED_AHEAD
+from veltrix.lab.invariants.capacity import check_seats
+from veltrix.lab.simulator import checks
+from veltrix.lab.simulator.explore import FIRST_OFFICE_SEED, run, seeds_with
+
+pytestmark = pytest.mark.extended
+
+
+def test_invariants_hold_while_the_organizer_overtakes(monkeypatch, full: bool):
+    """The same facts must break the invariants if no command shows the organizer's choice."""
+    admissions, complaints_without_choice = Counter(), []
+
+    def check_and_count(facts, continued, counts, commands):
+        admitted = [numbered for numbered in facts if numbered.fact.reason == ADMITTED_AHEAD]
+        admissions.update(type(commands[numbered.offset].body) for numbered in admitted)
+        complaints_without_choice.extend(check_seats(facts, continued, counts))
+        return check_seats(facts, continued, counts, commands)
+
+    monkeypatch.setattr(checks, "check_seats", check_and_count)
+    for seed in islice(seeds_with(["office"], FIRST_OFFICE_SEED), 30 if full else 6):
+        assert run(seed, seconds=10.0).complaints == [], f"veltrix simulate replay {seed} --seconds 10"
+    assert min(admissions[Approve], admissions[Register]) > 0
+    assert any("a newcomer gets seats" in complaint for complaint in complaints_without_choice)
