@@ -129,7 +129,7 @@ NEW_COMMANDS: Final[dict[type[Command], int]] = {
 
 NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     AddTicket: {"allowance": 12, "slot": 12},
-    Approve: {"declined_person": 12, "ahead_of_waitlist": Since.OVERTAKING},
+    Approve: {"declined_person": 12, "ahead_of_waitlist": Since.OVERTAKING, "contact": Since.OVERTAKING},
     Cancel: {"returned": 13, "together": 15},
     CancelEvent: {"postponed_ms": 15},
     ErasePerson: {"applications": 12},

@@ -268,6 +268,12 @@ class Approve(Struct, frozen=True):
     declined_person: str | UnsetType = UNSET
     ahead_of_waitlist: bool | UnsetType = UNSET
     """As in `Register`. The registration may then also be a waitlisted one."""
+    contact: str | UnsetType = UNSET
+
+    @property
+    def person(self) -> str | None:
+        """The contact of an admitted order, under whom the order's history finds the decision."""
+        return self.contact or None
 
 
 class Decline(Struct, frozen=True):

@@ -15,6 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Approve, Decline
 from veltrix.domain.orders.registration import EncryptedPayload, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.values import replace
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations, change_operation
 from veltrix.formats.formatting.sanitizing import sanitize_multiline
@@ -79,13 +80,14 @@ class ApplicationOperations:
         self, request: HttpRequest, body: ApproveBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
         registration = access.registration
-        declined_person: str | UnsetType = UNSET
+        command = Approve(registration.id)
         if registration.status is RegistrationStatus.DECLINED:
             # Erased data decrypts to None.
             if None in await decrypt_payloads(self._vault, registration.event, [registration.payload]):
                 raise Problem("person_erased")
-            declined_person = registration.person
-        command = Approve(registration.id, declined_person, body.ahead_of_waitlist or UNSET)
+            command = Approve(registration.id, declined_person=registration.person)
+        if body.ahead_of_waitlist:
+            command = replace(command, ahead_of_waitlist=True, contact=registration.person)
         return await self._registrations.submit_action(request, "approve", access, command, body)
 
     @change_operation(

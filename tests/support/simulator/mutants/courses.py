@@ -60,7 +60,7 @@ MUTANTS = (
         "a second answer",
         Patch(
             _APPLICATIONS,
-            "if registration.status is not RegistrationStatus.APPLIED and not is_revived:",
+            "if registration.status is not RegistrationStatus.APPLIED and not (is_revived or is_admissible):",
             "if registration.status not in (RegistrationStatus.APPLIED, RegistrationStatus.DECLINED):",
         ),
         faults=HARMLESS_FAULTS,

@@ -226,20 +226,6 @@ async def test_console_reminds_of_and_records_the_course_total():
         assert [(item["source"], item["amount_minor"]) for item in last["money"]] == [("transfer", 2500)]
 
 
-async def test_part_payment_can_confirm_all_dates_of_the_course():
-    async with running_console() as (platform, _, sign_in):
-        _, ids, payments = await book_course_by_transfer(platform)
-        member = await sign_in()
-        dialog = await member.open(f"/console/events/{payments.event}/people/{ids[0]}?open=paid_all")
-        assert 'name="confirm_order"' in dialog
-        await member.send({"action": "paid_all", "amount": "60", "source": "transfer", "confirm_order": "1"})
-        booking = (await platform.organizer.get(f"/v1/registrations/{ids[0]}/dates")).json()
-        assert ([date["status"] for date in booking["dates"]], booking["due_minor"]) == (
-            ["confirmed"] * 6,
-            9000,
-        )
-
-
 async def test_rules_12_refuse_one_transfer_for_individually_sold_dates():
     """Under version 12 of the decision rules, the dates would be confirmed before they are paid."""
     async with running_platform(rules_version=12) as platform:

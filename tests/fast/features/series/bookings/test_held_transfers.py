@@ -9,7 +9,7 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import mails
+from tests.support.console.browsing import mails, running_console
 from tests.support.invoices.business import text_of_pdf
 from tests.support.payments.questions import EventPaymentsClient
 from tests.support.payments.shop import start_online_payment
@@ -190,3 +190,17 @@ async def test_events_with_different_bank_accounts_share_no_transfer():
         events = await open_dates(platform, [3], **PRICED) + await open_dates(platform, [3], "other", **other)
         refused = await book(platform, booking_body(events, payment="transfer"))
         assert [error["field"] for error in refused.json()["errors"]] == ["/dates/1"]
+
+
+async def test_part_payment_in_the_console_can_confirm_all_dates():
+    async with running_console() as (platform, _, sign_in):
+        events, first, _ = await book_held_dates(platform)
+        member = await sign_in()
+        dialog = await member.open(
+            f"/console/events/{events[0]}/people/{first['registration']}?open=paid_all"
+        )
+        assert 'name="confirm_order"' in dialog
+        await member.send({"action": "paid_all", "amount": "30", "source": "transfer", "confirm_order": "1"})
+        assert await statuses(platform, events) == ["confirmed"] * 3
+        booking = (await platform.organizer.get(f"/v1/registrations/{first['registration']}/dates")).json()
+        assert booking["due_minor"] == 4500

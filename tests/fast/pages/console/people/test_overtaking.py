@@ -1,13 +1,11 @@
 """Tests of the console's ways to give a seat to a chosen person, and to add several tickets in a language."""
 
-import asyncio
 from html import unescape
 
 import pytest
 
 from tests.support.console.browsing import running_console, submit_without_confirming
 from tests.support.console.forms import form_of
-from tests.support.messaging.harness import MessageHarness
 from tests.support.platform import order_body
 from tests.support.slots import programme_item
 
@@ -60,16 +58,12 @@ async def test_add_guest_says_whom_it_overtakes_and_offers_the_waitlist(choice, 
 async def test_waiting_order_is_admitted_and_the_history_names_the_member():
     async with running_console() as (platform, _, sign_in):
         event, (_, _, chosen, _) = await event_with_orders(platform, "Ina", "Kim", "Lu", "Ole", **ONE_SEAT)
-        notification = MessageHarness(platform, event).notification  # the history finds facts by their mails
-        await notification.start()
         owner = await sign_in()
         assert "Give a seat now" in await owner.open(f"/console/events/{event}/people/{chosen}")
         assert "Give a seat now" not in await owner.send({"action": "admit"})
         assert "This overtakes 1 order on the waitlist." in owner.confirmation
         expected = (["confirmed", "waitlisted", "confirmed", "waitlisted"], 2)
         assert await statuses_and_capacity(platform, event) == expected
-        await asyncio.sleep(5)
-        await notification.stop()
         history = (await platform.organizer.get(f"/v1/registrations/{chosen}/history")).json()["items"]
         admissions = [(entry["by"], entry["name"]) for entry in history if entry["kind"] == "admitted_ahead"]
         assert admissions == [("organizer", "The owner")]
