@@ -228,4 +228,4 @@ def entry_slots(spec: EventSpec, ticket_types: Iterable[TicketType]) -> list[Slo
     keys = {ticket_type.key for ticket_type in ticket_types}
     if keys.difference(*(row.ticket_types for row in spec.slot_rows)):
         return []
-    return [slot for slot in event_slots(spec) if keys.intersection(slot.row.ticket_types)]
+    return [slot for slot in event_slots(spec) if keys.intersection(slot.ticket_types)]

@@ -144,6 +144,9 @@ CHANGE_NOTE_MAX_CHARS: Final = 500
 
 # -- series and passes ---------------------------------------------------------------------------
 SERIES_DATES_MAX: Final = 1_000  # upcoming dates per series
+SERIES_KEPT_DATES_MAX: Final = 2_000  # dates in a series' own record; older ones move to its archive
+SERIES_CLOSURE_DAYS_MAX: Final = 366  # the longest period that one request closes
+SERIES_CLOSURE_AHEAD_DAYS: Final = 3_660  # how far ahead such a period may begin
 SERIES_YEAR_MAX: Final = 2999  # far from where date arithmetic overflows
 SERIES_AHEAD_DAYS: Final = 122  # how far ahead the dates of an endless series are created
 SERIES_PLANNED_DAYS: Final = 366  # how far ahead the console lets dates of an endless series be left out
@@ -337,6 +340,8 @@ CHECK_INS_PER_TICKET_MAX: Final = 1_000
 DOOR_LINKS_MAX: Final = 50
 DOOR_DEVICES_MAX: Final = 500
 DOOR_LINK_DAYS_MAX: Final = 60
+DOOR_SERIES_LINK_DAYS_MAX: Final = 366  # how far ahead a link for all dates may end
+DOOR_LINK_WARNING_DAYS: Final = 14  # how long before the end of such a link a task appears
 
 # -- lists, searches and tasks -------------------------------------------------------------------
 SELECTED_REGISTRATIONS_MAX: Final = 200  # registrations that a request names

@@ -22,10 +22,11 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Withdraw
 from veltrix.domain.events.event import EventSpec, PassTerms
 from veltrix.domain.events.local_times import instant_ms
+from veltrix.domain.money.entry_delays import entry_delay_ms
 from veltrix.domain.money.refunds import (
+    best_refund_terms,
     bought_ms,
     cancellation_refund_percent,
-    current_refund_terms,
     part_minor,
 )
 from veltrix.domain.orders.registration import ACTIVE, Pass, Registration, Ticket
@@ -227,7 +228,8 @@ def apply_withdrawal(spec: EventSpec, after: Registration, now_ms: int, command:
 
 def is_late_cancellation(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
     """Whether cancelling now forfeits the visit, as it would forfeit a refund."""
-    return spec.has_begun(now_ms) or cancellation_refund_percent(spec, registration, now_ms) == 0
+    has_begun = spec.has_begun(now_ms - entry_delay_ms(spec, registration))
+    return has_begun or cancellation_refund_percent(spec, registration, now_ms) == 0
 
 
 def visit_returns_until_ms(spec: EventSpec, registration: Registration) -> int:
@@ -235,10 +237,8 @@ def visit_returns_until_ms(spec: EventSpec, registration: Registration) -> int:
 
     The answer of `is_late_cancellation` changes only at a deadline, so the moment before each one is tested.
     """
-    steps = list(current_refund_terms(spec))
-    if registration.payment is not UNSET:
-        steps += registration.payment.promised or ()
-    deadlines = {spec.planned_start_ms(), *(step.until_ms for step in steps)}
+    entry_ms = spec.planned_start_ms() + entry_delay_ms(spec, registration)
+    deadlines = {entry_ms, *(step.until_ms for step in best_refund_terms(spec, registration))}
     if spec.full_refund is not None:
         deadlines.add(spec.full_refund.until_ms)
     return max(

@@ -109,6 +109,7 @@ class Since:
     PRESENTATIONS: Final = 15  # every process limits who gets the join link and keeps presentation images
     MEMBERSHIPS: Final = 16  # membership lists, and ticket types that require one
     CERTIFICATES: Final = 16  # a print design can release certificates and require a number of days
+    CLOSED_PERIODS: Final = 16  # cancelling several dates need not end their series
     NAME_EXPIRY: Final = 16
     NEWS: Final = 16  # messages without an event, and their category of mail
     CONSENT_WORDINGS: Final = 16  # every process asks each wording of a question in a booking
@@ -157,7 +158,13 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
         "member": Since.MEMBERSHIPS,
         "ahead_of_waitlist": Since.OVERTAKING,
     },
-    TicketType: {"valid_days": 12, "withdrawn": 13, "admits": 13, "membership": Since.MEMBERSHIPS},
+    TicketType: {
+        "valid_days": 12,
+        "withdrawn": 13,
+        "admits": 13,
+        "membership": Since.MEMBERSHIPS,
+        "entry_hours": 16,
+    },
     Discount: {"skips_groups": Since.CODES_SKIP_GROUPS},
     JoinOccurrence: {
         "discounts": 13,
@@ -255,6 +262,7 @@ class Fix(Enum):
     TRANSFER_KEEPS_SALE_DATE = 16, "transferred tickets that keep their date of sale"
     STAFF_GIVE_IDLE_SEATS = 16, "free seats that staff give out while the waitlist is paused"
     LOWERED_PRICES = 16, "lowered prices for tickets that have waited"
+    DEADLINES_FROM_ENTRY = 16, "refund deadlines that count from each ticket's entry slot"
     LATE_WITHDRAWALS = 16, "withdrawing a consent after its event was cancelled"
 
     def __init__(self, since: int, summary: str) -> None:

@@ -90,6 +90,7 @@ OTHER_TYPE_SETTINGS = {
     "vary a setting that the matrix has": "opens_at needs_approval group",
     "are set by the sale of a pass": "card",
     "need a mailed proof, which `test_buying.py` tries on each way": "membership",
+    "narrow the slots of a row, which the matrix has": "entry_hours",
 }
 """Ticket type settings that the matrix need not cover, keyed by the reason."""
 

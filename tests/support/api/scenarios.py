@@ -347,6 +347,9 @@ async def series(walk):
     await walk.read("readCard", "getCards")
     await walk("correctCard", other={"more": 2}, ref=(await fetch_registration(walk.platform, link))["id"])
     await walk("withdraw", public=True, ref=link)
+    period = {"from": "2031-12-24", "to": "2032-01-06"}
+    await walk.read("getSeriesClosureImpact", query=period)
+    await walk("closeSeriesPeriod", period)
     await walk("changeLaterDates", {"event": event_ids[3], "what": "cancel"})
     await walk("deleteSeries")
 

@@ -10,7 +10,7 @@ ACTIONS = (
     "answerApplications|changeFinances.*|changeSuppressions|chosenPeople|keysForm|manageDoors.*|postpone.*",
     "passkeyForm|personAction (?!edit|note).*|saveDays|saveSetting item|saveTickets [txcb]|seriesAction.*",
     "savePaymentAccount.*|setPriceArea.*|changeSeatingPlan.*|signIn.*|teamForm|countNames|stopNameExpiry",
-    "withdrawPersonConsent",
+    "withdrawPersonConsent|closeSeriesPeriod.*",
 )
 """The forms that do or add something. All others edit what they show."""
 
@@ -36,6 +36,8 @@ EXAMPLES = {
     "(changeSeatingPlan|setPriceArea).*: selection": "A: 1",
     "changeMessage.*: when": "before_start",
     "changeSeriesCalendar: until": "2031-07-01",
+    "closeSeriesPeriod: from": "2031-03-24",
+    "closeSeriesPeriod: to": "2031-03-26",
     "changeSlots: minutes": "20",
     "saveMailAccount.*: .*port": "2525",
     "saveMailAccount.*: microsoft.tenant": "example.onmicrosoft.com",

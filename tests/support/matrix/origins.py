@@ -98,6 +98,7 @@ SAMPLES = FORM_SAMPLES | {
     "chosen price": _second_type(minimum_minor=1000, worth_minor=1000),
     "tax": _second_type(tax_percent=19, tax_parts=[{"title": "Food", "amount_minor": 500, "tax_percent": 7}]),
     "type with approval": _second_type(needs_approval=True),
+    "type for the evening": _second_type(entry_hours={"from": "18:00", "until": "00:00"}),
     "type for members": _second_type(membership={"list": CLUB, "per_member": 2}),
 }
 TICKET_FORMS = {

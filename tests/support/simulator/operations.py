@@ -36,6 +36,7 @@ SKIPPED_OPERATIONS = {
         "createMembershipList saveMembershipList removeMembershipList addMembership changeMembership "
         "removeMembership uploadMemberships importMemberships"
     ),
+    "submit what `changeLaterDates` does, for fewer dates": "closeSeriesPeriod",
     "submit what `erasePerson` does, for each event": "erasePersonEverywhere",
     "submit what the spread of a withdrawn consent does": "withdrawConsent",
     "delete what has no orders": "deleteEvent deleteSeries",

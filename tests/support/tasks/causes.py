@@ -47,6 +47,7 @@ from veltrix.features.organizers.code_repairs import CODE_REPAIR_SHOWN_MS
 from veltrix.features.tasks.unseen_consents import UNSEEN_CONSENTS_SHOWN_MS
 from veltrix.foundation.jobs.runner import Job
 from veltrix.foundation.records.restores import Pause
+from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.ports.documents import Document
 from veltrix.ports.members import Role
 from veltrix.ports.notification.accounts import AccountFault
@@ -165,6 +166,19 @@ async def unusable_passes(shop):
     await settle()
     yield
     await add_date(platform, series, starting_in(shop, days=90)["starts_at"])
+
+
+async def door_link_ending(shop):
+    event = await shop.platform.open_event(**starting_in(shop, days=1))
+    await create_weekly_series(shop.platform, event=event, rule="FREQ=WEEKLY;COUNT=4")
+
+    async def create_link(days):
+        expires_at = format_timestamp(shop.platform.clock.now_ms() + days * limits.DAY_MS)
+        await _send(shop, "POST", f"/v1/events/{event}/doors", {"all_dates": True, "expires_at": expires_at})
+
+    await create_link(days=10)
+    yield
+    await create_link(days=365)
 
 
 async def inactive_codes(shop):

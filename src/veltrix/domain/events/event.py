@@ -31,8 +31,8 @@ from veltrix.domain.events.days import Day as Day
 from veltrix.domain.events.days import DayRefund as DayRefund
 from veltrix.domain.events.days import admission_windows
 from veltrix.domain.events.local_times import end_ms, instant_ms
+from veltrix.domain.events.programme import EntryHours, SlotNote, SlotRow
 from veltrix.domain.events.programme import ProgrammeItem as ProgrammeItem
-from veltrix.domain.events.programme import SlotNote, SlotRow
 from veltrix.domain.events.questions import Form as Form
 from veltrix.domain.events.questions import Question as Question
 from veltrix.domain.events.questions import QuestionKind as QuestionKind
@@ -159,6 +159,7 @@ class TicketType(Struct, frozen=True):
     admits: AddedLater[int] = 1
     """People per ticket: several for a group (`orders/groups.py`), 0 for a donation, which has no pools."""
     membership: AddedLater[MembershipTerms | None] = None
+    entry_hours: AddedLater[EntryHours | None] = None
 
     @property
     def is_donation(self) -> bool:
@@ -573,10 +574,10 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
         hours = self.returning_until
         return None if hours is None else self.planned_start_ms() - hours * _HOUR_MS
 
-    def may_return(self, now_ms: int) -> bool:
-        """Whether attendees may give their tickets back now."""
+    def may_return(self, now_ms: int, delay_ms: int = 0) -> bool:
+        """Whether attendees who enter `delay_ms` after the start may give their tickets back now."""
         ends_ms = self.cancellation_deadline_ms()
-        return self.returning and (ends_ms is None or self.schedule_time_ms(now_ms) < ends_ms)
+        return self.returning and (ends_ms is None or self.schedule_time_ms(now_ms) < ends_ms + delay_ms)
 
     @property
     def undated_since_ms(self) -> int | None:

@@ -55,6 +55,19 @@ class SlotRow(Struct, frozen=True):
         return self.numbering.index(number) if number <= len(self.numbering) else number - 1
 
 
+class EntryHours(Struct, frozen=True):
+    """Limits a ticket type to the entry slots that begin from `starts` until before `ends`, both as HH:MM."""
+
+    starts: str
+    ends: str
+    """If not after `starts`, it is on the next day."""
+
+    def includes(self, clock: str) -> bool:
+        if self.starts < self.ends:
+            return self.starts <= clock < self.ends
+        return clock >= self.starts or clock < self.ends
+
+
 class SlotNote(Struct, frozen=True):
     """What the organizer wrote when cancelling the slots with these keys."""
 

@@ -25,6 +25,7 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.allocation import bookkeeper_of, is_charged, is_undecided, retainable_minor, settle
 from veltrix.domain.money.bookkeeper import position_of
 from veltrix.domain.money.day_refunds import bought_days, price_excluding_days
+from veltrix.domain.money.entry_delays import spec_for_refunds
 from veltrix.domain.money.refunds import (
     cancellation_refund_percent,
     may_return,
@@ -141,8 +142,9 @@ def charge_downgrade_fee(
     if difference_minor <= 0 or is_exempt or not is_confirmed_ticket(before, old_ticket):
         return
     percent: int | None = 0  # nothing is refunded unless the ticket may be returned
-    if may_return(event.spec, before, now_ms, old_ticket):
-        percent = cancellation_refund_percent(event.spec, before, now_ms, old_ticket)
+    spec = spec_for_refunds(event.spec, rules)
+    if may_return(spec, before, now_ms, old_ticket):
+        percent = cancellation_refund_percent(spec, before, now_ms, old_ticket)
     if percent and rules >= Fix.UNIFORM_RETURNS.since:
         decided_by_organizer = used_items(before) | donations_of_others(before)
         if number in decided_by_organizer:
@@ -205,16 +207,17 @@ def retain_undecided(after: Registration) -> None:
     after.items = tuple(tickets)
 
 
-def retain_prices(event: Event, after: Registration, spared: Set[int]) -> None:
+def retain_prices(event: Event, after: Registration, spared: Set[int], rules: int) -> None:
     """Retain what was paid for the tickets of a cancelled event as fees, except for promised refunds."""
     paid_by_ticket = Counter[int]()
     for funds in after.account.funds if after.account else ():
         if funds.pot is Pot.PRICE:
             paid_by_ticket[funds.ticket_number] += funds.amount_minor
+    spec = spec_for_refunds(event.spec, rules)
     fees = {}
     for ticket in after.items:
         if paid_by_ticket[ticket.number] and is_charged(after, ticket) and ticket.number not in spared:
-            percent = cancellation_refund_percent(event.spec, after, event.changed_ms, ticket) or 0
+            percent = cancellation_refund_percent(spec, after, event.changed_ms, ticket) or 0
             highest_fee_minor = ticket.price_minor - ticket_refund_minor(ticket, percent)
             fees[ticket.number] = min(paid_by_ticket[ticket.number], highest_fee_minor)
     set_fees(after, fees)
@@ -278,9 +281,10 @@ def refund_days_from(event: Event, after: Registration, key: str, spared: Set[in
         if item.addon and (entry := slot_entry(spec, item)) and entry.day in refunded_keys
         if not is_attended(spec, after, item)
     }
+    terms = spec_for_refunds(spec, rules)
     for ticket in after.items:
         if ticket.price_minor and is_charged(after, ticket) and ticket.number not in spared:
-            percent = cancellation_refund_percent(spec, after, event.changed_ms, ticket) or 0
+            percent = cancellation_refund_percent(terms, after, event.changed_ms, ticket) or 0
             is_used = (
                 is_confirmed_ticket(after, ticket)
                 and (ticket.addon.ticket if ticket.addon else ticket.number) in used_numbers

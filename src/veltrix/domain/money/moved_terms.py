@@ -18,12 +18,14 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.events.terms import QuantityDiscount
+from veltrix.domain.money.entry_delays import entry_delay_ms
 from veltrix.domain.money.refunds import (
     best_refund_terms,
     best_steps,
     cancellation_refund_percent,
     cap_refund_deadlines,
     current_refund_terms,
+    delayed,
     has_full_refund_offer,
     refund_percent_at,
 )
@@ -45,44 +47,55 @@ def rebooked_terms(event: Event, old: Registration, target: EventSpec, new: Regi
     old_spec = event.spec
     now_ms = new.decided_ms
     lead_ms = _lead_ms(new)
+    delay_ms = max((entry_delay_ms(target, new, ticket) for ticket in new.tickets()), default=0)
+    entry_ms = target.planned_start_ms() + delay_ms
+    target_terms = delayed(current_refund_terms(target), delay_ms)
     promised: list[PromisedRefund] = []
     if old.payment.promised:
-        promised = _carried_steps(old_spec, old, ticket=None, target=target, shifts=not lead_ms)
+        promised = _carried_steps(old_spec, old, ticket=None, entry_ms=entry_ms, shifts=not lead_ms)
     is_paid = old.account.rebooked.funds or old.has_paid_elsewhere()
     if is_paid and event.status is not EventStatus.CANCELLED:
         current_percent = cancellation_refund_percent(old_spec, old, now_ms) or 0
         if not old_spec.has_date():
             promised = [step for step in promised if step.percent <= current_percent]
         # Treat the new occurrence's higher refund steps as already expired for this order.
-        higher_refunds = [step for step in current_refund_terms(target) if step.percent > current_percent]
+        higher_refunds = [step for step in target_terms if step.percent > current_percent]
         lead_ms = max([lead_ms, *(step.until_ms - now_ms for step in higher_refunds)])
-        if refund_percent_at((*promised, *current_refund_terms(target, lead_ms)), now_ms) < current_percent:
+        if refund_percent_at((*promised, *delayed(target_terms, -lead_ms)), now_ms) < current_percent:
             # The new date is so near that the refund would drop, so the old deadlines apply too.
             promised += _steps_without_rebooking(old_spec, old, None, now_ms)
     type_pairs = [
         (old_ticket.ticket_type, new_ticket.ticket_type)
         for old_ticket, new_ticket in zip(old.rebooked_items(), new.tickets_and_donations(), strict=False)
     ]
-    steps = cap_refund_deadlines(best_steps(promised), target.planned_start_ms())
+    steps = _as_stored(promised, target, delay_ms)
     discounts = tuple(_extend_discount(discount, type_pairs) for discount in old.payment.discounts or ())
     return MovedTerms(steps or UNSET, lead_ms or UNSET, discounts or UNSET)
 
 
 def rebooked_ticket_terms(
-    spec: EventSpec, old: Registration, ticket: Ticket, target: EventSpec, now_ms: int
+    spec: EventSpec, old: Registration, ticket: Ticket, target: EventSpec, now_ms: int, delay_ms: int = 0
 ) -> GrantedTerms | None:
-    """Return the terms that carry over for a ticket whose refund is higher than that of the oldest ticket."""
+    """Return the terms that carry over for a ticket whose refund is higher than that of the oldest ticket.
+
+    `delay_ms` is the ticket's entry delay at `target`.
+    """
     percent = cancellation_refund_percent(spec, old, now_ms, ticket) or 0
     if percent <= (cancellation_refund_percent(spec, old, now_ms) or 0):
         return None
     # The deadlines move to the new date only if the ticket's refund is still full, or the old date is
     # postponed. Otherwise a later date could prolong a refund that has already begun to fall.
     shifts = percent == _FULL_PERCENT or not spec.has_date()
-    steps = _carried_steps(spec, old, ticket, target, shifts=shifts)
+    steps = _carried_steps(spec, old, ticket, target.planned_start_ms() + delay_ms, shifts=shifts)
     steps = [step for step in steps if step.percent <= percent]
     if refund_percent_at(tuple(steps), now_ms) < percent:
         steps += _steps_without_rebooking(spec, old, ticket, now_ms)
-    return GrantedTerms(now_ms, cap_refund_deadlines(best_steps(steps), target.planned_start_ms()))
+    return GrantedTerms(now_ms, _as_stored(steps, target, delay_ms))
+
+
+def _as_stored(steps: list[PromisedRefund], target: EventSpec, delay_ms: int) -> tuple[PromisedRefund, ...]:
+    """Return the best steps without the entry delay, which every reader adds, and capped at the start."""
+    return cap_refund_deadlines(delayed(best_steps(steps), -delay_ms), target.planned_start_ms())
 
 
 def _lead_ms(order: Registration) -> int:
@@ -91,13 +104,13 @@ def _lead_ms(order: Registration) -> int:
 
 
 def _carried_steps(
-    spec: EventSpec, old: Registration, ticket: Ticket | None, target: EventSpec, *, shifts: bool
+    spec: EventSpec, old: Registration, ticket: Ticket | None, entry_ms: int, *, shifts: bool
 ) -> list[PromisedRefund]:
     """Return the old order's best refund steps. With `shifts`, their deadlines move to the new date."""
-    # The old deadlines count from the old start minus the old lead. Shifted, they count from the new start.
-    anchor_ms = spec.planned_start_ms() - _lead_ms(old)
-    shift_ms = target.planned_start_ms() - anchor_ms if shifts else 0
-    return [replace(step, until_ms=step.until_ms + shift_ms) for step in best_refund_terms(spec, old, ticket)]
+    # The old deadlines count from the old entry minus the old lead. Shifted, they count from `entry_ms`.
+    anchor_ms = spec.planned_start_ms() + entry_delay_ms(spec, old, ticket) - _lead_ms(old)
+    shift_ms = entry_ms - anchor_ms if shifts else 0
+    return list(delayed(best_refund_terms(spec, old, ticket), shift_ms))
 
 
 def _steps_without_rebooking(

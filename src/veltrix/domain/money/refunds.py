@@ -8,6 +8,8 @@ case by case. To "return" a ticket means that its holder cancels it.
 Moving an event to a later date does not restore a refund that had already lapsed. A ticket that gets its
 place after the move is not affected by this, so it stores the published terms in its own `terms` field.
 Functions with an optional `ticket` parameter use the order's oldest ticket by default.
+
+Stored deadlines count from the event's start. `entry_delays` says how a ticket's entry slot shifts them.
 """
 
 from __future__ import annotations
@@ -22,7 +24,8 @@ from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.terms import RefundCutoff
 from veltrix.domain.events.times import UnknownTime
 from veltrix.domain.money.currencies import MINOR_DIGITS
-from veltrix.domain.orders.payment import GrantedTerms
+from veltrix.domain.money.entry_delays import entry_delay_ms, promised_delay_ms, slot_delay_ms
+from veltrix.domain.orders.payment import EntryDelay, GrantedTerms
 from veltrix.domain.orders.registration import (
     SEATED,
     PromisedRefund,
@@ -103,12 +106,16 @@ def _own_terms(registration: Registration, ticket: Ticket | None) -> GrantedTerm
     return min((item.terms for item in tickets), key=lambda terms: terms.at_ms if terms else 0, default=UNSET)
 
 
+def delayed(steps: Sequence[PromisedRefund], delay_ms: int) -> tuple[PromisedRefund, ...]:
+    return tuple(PromisedRefund(step.until_ms + delay_ms, step.percent) for step in steps)
+
+
 def _current_terms_for(
-    spec: EventSpec, registration: Registration, since_ms: int
+    spec: EventSpec, registration: Registration, ticket: Ticket | None, since_ms: int
 ) -> tuple[PromisedRefund, ...]:
     """Return the current terms, without the steps that had lapsed when the event moved after `since_ms`."""
     lead_ms = registration.payment.lead_ms if registration.payment else 0
-    steps = current_refund_terms(spec, lead_ms or 0)
+    steps = delayed(current_refund_terms(spec, lead_ms or 0), entry_delay_ms(spec, registration, ticket))
     for cutoff in spec.refund_cutoffs:
         if since_ms <= cutoff.at_ms:
             # A step was still running at the move if its deadline is closer to the start than the move was.
@@ -157,10 +164,14 @@ def best_refund_terms(
     purchase_terms = UNSET if registration.payment is UNSET else registration.payment.promised
     if own := _own_terms(registration, ticket):
         purchase_terms = (*(purchase_terms or ()), *own.promised)
-    current_terms = _current_terms_for(spec, registration, own.at_ms if own else bought_ms(registration))
+    current_terms = _current_terms_for(
+        spec, registration, ticket, own.at_ms if own else bought_ms(registration)
+    )
     if purchase_terms is UNSET:  # the organizer decides, unless the current terms give a full refund
         return tuple(step for step in current_terms if step.percent == _FULL_PERCENT)
-    return best_steps((*purchase_terms, *current_terms))
+    return best_steps(
+        (*delayed(purchase_terms, promised_delay_ms(spec, registration, ticket)), *current_terms)
+    )
 
 
 def usable_terms(
@@ -223,7 +234,29 @@ def may_return(
     spec: EventSpec, registration: Registration, now_ms: int, ticket: Ticket | None = None
 ) -> bool:
     """Whether the holder may cancel confirmed tickets: the event allows it, or a refund was promised."""
-    return spec.may_return(now_ms) or bool(cancellation_refund_percent(spec, registration, now_ms, ticket))
+    is_in_time = spec.may_return(now_ms, entry_delay_ms(spec, registration, ticket))
+    return is_in_time or bool(cancellation_refund_percent(spec, registration, now_ms, ticket))
+
+
+def delay_after_swap(
+    spec: EventSpec, order: Registration, old: Ticket, new: Ticket, now_ms: int, *, keeps_promise: bool
+) -> EntryDelay:
+    """Return the delay of a ticket that changes its entry slot. The swap revives no lapsed right.
+
+    With `keeps_promise`, an earlier slot does not shorten the promised deadlines.
+    """
+    promised_ms = promised_delay_ms(spec, order, old)
+    following = EntryDelay(max(slot_delay_ms(spec, new), promised_ms if keeps_promise else 0))
+
+    def rights(ticket: Ticket) -> tuple[int, bool]:
+        # An offer of a full refund would hide the deadlines that apply once the offer ends.
+        regular = replace(spec, full_refund=None)
+        percent = cancellation_refund_percent(regular, order, now_ms, ticket)
+        return percent or 0, may_return(regular, order, now_ms, ticket)
+
+    if rights(replace(new, entry_delay=following)) > rights(old):
+        return EntryDelay(min(promised_ms, entry_delay_ms(spec, order, old)), is_fixed=True)
+    return following
 
 
 def refund_minor(price_minor: int, percent: int, currency: str) -> int:

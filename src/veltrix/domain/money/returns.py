@@ -18,6 +18,7 @@ from msgspec import UNSET
 from veltrix.domain.accounts.account import Funds, Pot
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, FullRefund
 from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.money.entry_delays import spec_for_refunds
 from veltrix.domain.money.refunds import cancellation_refund_percent, has_full_refund_offer, may_return
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Refusal
@@ -90,7 +91,7 @@ def judge_return(
             refusal = refusal or (Refusal.ORGANIZER_MUST_CHANGE, detail)
     percents: dict[int, int] = {}
     for item in items:
-        percent = cancellation_refund_percent(spec, order, now_ms, item)
+        percent = cancellation_refund_percent(spec_for_refunds(spec, rules), order, now_ms, item)
         if percent is not None:
             percents[item.number] = percent
     # A pass's holder can only withdraw from the contract, which charges the used visits.
@@ -119,7 +120,8 @@ def _refusal(
     if by is ReturnedBy.ORGANIZER or (by is ReturnedBy.BOX_OFFICE and rules < Fix.UNIFORM_RETURNS.since):
         return None
     has_deadline = by is not ReturnedBy.BOX_OFFICE and any(is_confirmed_ticket(order, item) for item in items)
-    if has_deadline and not all(may_return(spec, order, now_ms, item) for item in items if item.has_place):
+    terms = spec_for_refunds(spec, rules)
+    if has_deadline and not all(may_return(terms, order, now_ms, item) for item in items if item.has_place):
         return Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels tickets of this event"
     if any(item.checked_in_ms is not None for item in items):
         reason = Refusal.ALREADY_CHECKED_IN if by is ReturnedBy.BOX_OFFICE else Refusal.TICKET_CHECKED_IN

@@ -15,7 +15,15 @@ from msgspec import UNSET, Struct, UnsetType, field
 from veltrix.domain.events.event import Day
 from veltrix.domain.events.programme import ticket_kind_key
 from veltrix.domain.orders.holder_versions import HolderSkips, version_before
-from veltrix.domain.orders.payment import Arranged, Arrangement, GrantedTerms, GroupPrice, LateJoin, Money
+from veltrix.domain.orders.payment import (
+    Arranged,
+    Arrangement,
+    EntryDelay,
+    GrantedTerms,
+    GroupPrice,
+    LateJoin,
+    Money,
+)
 
 
 class EncryptedPayload(Struct):
@@ -135,6 +143,8 @@ class Ticket(Struct):
     """The minimum group size of the ticket's private slot at the time of booking (since rules 15)."""
     kept_days: tuple[str, ...] | UnsetType = UNSET
     """The keys of the days that it still has, if the organizer ended it early (since rules 16)."""
+    entry_delay: EntryDelay | UnsetType = UNSET
+    """Set for a ticket that got its entry slot under rules 16 or later."""
 
     @property
     def admits(self) -> bool:

@@ -106,6 +106,14 @@ class GrantedTerms(Struct, frozen=True):
     promised: tuple[PromisedRefund, ...]
 
 
+class EntryDelay(Struct, frozen=True, omit_defaults=True):
+    """How much later a ticket's promised deadlines fall for its slot (see `money/entry_delays.py`)."""
+
+    delay_ms: int
+    is_fixed: bool = False
+    """Whether the current terms get this delay too, because a later slot would have revived a refund."""
+
+
 class MovedTerms(Struct, frozen=True):
     """The fields of an order's `Payment` that are kept when it is rebooked to another date."""
 

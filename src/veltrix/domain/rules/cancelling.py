@@ -26,6 +26,7 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.course_fees import with_fee
+from veltrix.domain.money.entry_delays import spec_for_refunds
 from veltrix.domain.money.fees import (
     apply_return,
 )
@@ -184,13 +185,15 @@ def _verdict(context: Context, registration: Registration, body: Cancel) -> Retu
 
 def _carry_out(context: Context, before: Registration, after: Registration, verdict: ReturnVerdict) -> None:
     """Apply the verdict to `after`, also to what was paid outside Veltrix or with a pass."""
-    spec, now_ms = context.event.spec, context.now_ms
+    now_ms, rules = context.now_ms, context.state.rules_version
     numbers = apply_return(context.event, before, after, verdict)
     if verdict.by is ReturnedBy.ORGANIZER or before.status is not RegistrationStatus.CONFIRMED:
         return
     if context.has(Fix.FEES_ELSEWHERE):
-        retain_fees_elsewhere(spec, after, numbers, now_ms)
-    if before.visit is not UNSET and is_late_cancellation(spec, before, now_ms):
+        retain_fees_elsewhere(context.event.spec, after, numbers, now_ms, rules)
+    if before.visit is not UNSET and is_late_cancellation(
+        spec_for_refunds(context.event.spec, rules), before, now_ms
+    ):
         after.visit = replace(before.visit, spent=True)
 
 

@@ -23,6 +23,7 @@ from veltrix.domain.facts import PRIVATE_CHANGE, TICKET_ADDED, TICKET_CLAIMED, F
 from veltrix.domain.money.allocation import rates_of, settle
 from veltrix.domain.money.day_refunds import record_refunded_days
 from veltrix.domain.money.fees import charge_downgrade_fee
+from veltrix.domain.money.refunds import delay_after_swap
 from veltrix.domain.money.repricing import (
     add_priced_ticket,
     reprice_after_change,
@@ -239,7 +240,7 @@ def _kind_after_move(
     """
     current_slot = find_slot(context.timed_spec, ticket.slot)
     if requested_slot in (UNSET, ticket.slot) and (
-        type_key == ticket.ticket_type or (current_slot and type_key in current_slot.row.ticket_types)
+        type_key == ticket.ticket_type or (current_slot and type_key in current_slot.ticket_types)
     ):
         return ticket_kind_key(type_key, ticket.slot)
     if (
@@ -303,6 +304,10 @@ def _apply_move(
     assert old_type is not None, "a published event keeps its categories"
     assert new_type is not None, "an unknown category is refused"
     moved = replace(ticket, slot=slot or UNSET)
+    if moved.slot != ticket.slot and ticket.admits and context.has(Fix.DEADLINES_FROM_ENTRY):
+        moved.entry_delay = delay_after_swap(
+            spec, registration, ticket, moved, context.now_ms, keeps_promise=not context.by_registrant
+        )
     if new_type is not old_type:
         moved = reprice_ticket(event.event, registration, moved, new_type, access_code)
         keeps_invoice = context.has(Fix.SWAP_KEEPS_INVOICE) and _is_even_swap(
@@ -428,7 +433,7 @@ def _companion_refusal(context: Context, registration: Registration, body: AddTi
 
 def _slot_of_other_tickets(event: Event, registration: Registration, ticket_type: TicketType) -> str | None:
     slots = (find_slot(event.spec, ticket.slot) for ticket in registration.tickets())
-    return next((slot.key for slot in slots if slot and ticket_type.key in slot.row.ticket_types), None)
+    return next((slot.key for slot in slots if slot and ticket_type.key in slot.ticket_types), None)
 
 
 def change_answers(context: Context, body: ChangeAnswers) -> StepResult:

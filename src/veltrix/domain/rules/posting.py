@@ -17,6 +17,7 @@ from veltrix.domain.accounts.account import Account
 from veltrix.domain.accounts.journal import charges_between, entries_between
 from veltrix.domain.facts import SEATS_CHANGED, SLOT_CANCELLED, Fact
 from veltrix.domain.money.allocation import settle
+from veltrix.domain.money.entry_delays import record_entry_delays
 from veltrix.domain.money.refunds import grant_terms
 from veltrix.domain.money.vat import with_corrected_rates
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
@@ -55,6 +56,8 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
     has_event_moved = spec.refund_cutoffs or event.event.moves.rescheduled_ms
     if has_event_moved and version >= Fix.TICKET_REFUND_RIGHTS.since:
         grant_terms(spec, before, after, now_ms)
+    if spec.programme and after.payment and version >= Fix.DEADLINES_FROM_ENTRY.since:
+        record_entry_delays(spec, before, after)
     if event.exclusive_slots and version >= Fix.PRIVATE_GROUPS.since:
         record_smallest_groups(spec, before, after)
     if before is not None and fact.reason == SLOT_CANCELLED:

@@ -58,6 +58,7 @@ from veltrix.domain.money.day_refunds import (
     pending_days,
     pending_reductions,
 )
+from veltrix.domain.money.entry_delays import spec_for_refunds
 from veltrix.domain.money.fees import (
     reduce_prices,
     refund_days_from,
@@ -136,7 +137,7 @@ def apply_decision(event: Event, after: Registration, decision: ReturnMoney, rul
         has_undecided = after.account and after.account.funds_minor(Pot.UNDECIDED)
         is_cancelled = event.status is EventStatus.CANCELLED
         if is_cancelled and not has_undecided and rules >= Fix.CANCELLED_EVENT_MONEY_KEPT.since:
-            retain_prices(event, after, donations)
+            retain_prices(event, after, donations, rules)
         else:
             retain_undecided(after)
     elif decision.percent is UNSET:
@@ -609,7 +610,8 @@ def _retain_rest_of_prices(context: Context, after: Registration, refunded: Coll
     promise €40, the €20 stay undecided instead: the highest allowed fee, €10, would refund more than the
     organizer asked for. `refunded` holds ticket numbers.
     """
-    promised_percent = partial(cancellation_refund_percent, context.event.spec, after, context.now_ms)
+    spec = spec_for_refunds(context.event.spec, context.state.rules_version)
+    promised_percent = partial(cancellation_refund_percent, spec, after, context.now_ms)
     is_exact, paid_by_ticket = context.has(Fix.EXACT_PARTIAL_REFUND), _paid_prices(after)
     donations = spared_donations(after, context.state.rules_version)
     # Newer rules (`is_exact`) also retain the same payers' other tickets, except for donations.

@@ -15,7 +15,7 @@ from msgspec import UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Day, EventSpec, Text
-from veltrix.domain.events.local_times import instant_ms
+from veltrix.domain.events.local_times import instant_ms, local_time
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.events.times import EventTime, UnknownTime, is_reached
 
@@ -35,6 +35,8 @@ class Slot(NamedTuple):
     planned_end_ms: int
     is_closed: bool
     has_date: bool
+    ticket_types: tuple[str, ...]
+    """The keys of the row's ticket types, without those that are limited to other hours."""
 
     @property
     def starts_ms(self) -> EventTime:
@@ -70,6 +72,7 @@ def event_slots(spec: EventSpec, ticket_type: str | None = None) -> list[Slot]:
         for item in spec.programme
         if item.slots and (ticket_type is None or ticket_type in item.slots.ticket_types)
         for slot in item_slots(spec, item)
+        if ticket_type is None or ticket_type in slot.ticket_types
     ]
 
 
@@ -99,13 +102,34 @@ def item_slots(spec: EventSpec, item: ProgrammeItem, numbers: Sequence[int] = ()
     # A slot's position is its place in time. Its number never changes: after an earlier slot is added to a
     # row of two, the numbers in order of time are 3, 1, 2.
     positions = [(row.position(number), number) for number in numbers] or enumerate(row.numbers())
+    hours_by_type = {
+        ticket_type.key: ticket_type.entry_hours
+        for ticket_type in spec.ticket_types
+        if ticket_type.entry_hours and ticket_type.addon_to is None
+    }
     slots = []
     for position, number in positions:
         starts_ms = first_ms + row.offset_minutes(position) * _MINUTE_MS
         ends_ms = starts_ms + length_ms
         is_closed = is_row_closed or number in row.closed
+        type_keys = row.ticket_types
+        if hours_by_type:
+            clock = local_time(starts_ms, spec.time_zone)[11:16]
+            type_keys = tuple(
+                key for key in type_keys if key not in hours_by_type or hours_by_type[key].includes(clock)
+            )
         slots.append(
-            Slot(f"{row.key}/{number}", item.title, row, number, starts_ms, ends_ms, is_closed, has_date)
+            Slot(
+                f"{row.key}/{number}",
+                item.title,
+                row,
+                number,
+                starts_ms,
+                ends_ms,
+                is_closed,
+                has_date,
+                type_keys,
+            )
         )
     return slots
 
@@ -202,5 +226,7 @@ def has_no_slot_left(spec: EventSpec, ticket_type: str, now_ms: int) -> bool:
     """Whether the ticket type needs a slot, and all of them are cancelled or have begun."""
     items = [item for item in spec.programme if item.slots and ticket_type in item.slots.ticket_types]
     return bool(items) and not any(
-        slot.is_on_sale(now_ms) for item in items for slot in item_slots(spec, item)
+        slot.is_on_sale(now_ms) and ticket_type in slot.ticket_types
+        for item in items
+        for slot in item_slots(spec, item)
     )

@@ -81,6 +81,7 @@ def check_spec(spec: EventSpec, max_pools: int = limits.POOLS_PER_TICKET_TYPE_MA
         # Newer settings come last, because replaying old commands must report faults in the same order.
         *_check_ranges(spec, *(name for name in SETTINGS if SETTINGS[name].since > limits.BASE_RULES)),
         *_check_memberships(spec),
+        *_check_entry_hours(spec),
     ]
 
 
@@ -448,6 +449,14 @@ def _check_memberships(spec: EventSpec) -> Iterator[Fault]:
         if not 1 <= terms.per_member <= limits.TICKETS_PER_REGISTRATION_MAX:
             params = {"given": terms.per_member, "most": limits.TICKETS_PER_REGISTRATION_MAX}
             yield Fault(f"{path}.per_member", "outside_one_to", params)
+
+
+def _check_entry_hours(spec: EventSpec) -> Iterator[Fault]:
+    for ticket_type in spec.ticket_types:
+        hours = ticket_type.entry_hours
+        for name, clock in (("from", hours.starts), ("until", hours.ends)) if hours else ():
+            if not _TIME_OF_DAY.fullmatch(clock):
+                yield Fault(f"categories.{ticket_type.key}.entry_hours.{name}", "no_clock", {"given": clock})
 
 
 def _check_draw(spec: EventSpec) -> Iterator[Fault]:

@@ -29,7 +29,7 @@ from veltrix.domain.identifiers import KEY
 from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.features.door.rights import DoorRights
 from veltrix.features.door.ticket_list import DoorTicketReader
-from veltrix.features.series.records import Occurrence, SeriesStore
+from veltrix.features.series.records import Occurrence, Series, SeriesStore
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.records.actors import ActorDirectory
@@ -120,7 +120,8 @@ class OfflineConflict(msgspec.Struct, omit_defaults=True):
 
 class DoorLinkIn(msgspec.Struct, forbid_unknown_fields=True):
     """A new link for helpers. Without `lists`, for all check-in lists; without `expires_at`, until six hours
-    after the event, or with `all_dates` after the last date that its series has now."""
+    after the event, or with `all_dates` after the last date that its series has now. With `expires_at`, which
+    may then be a year away, such a link also opens the dates that are created later."""
 
     label: Annotated[str, Meta(max_length=limits.NAME_MAX_CHARS)] = ""
     lists: Annotated[list[Key], Meta(max_length=limits.CHECK_IN_LISTS_MAX)] = []
@@ -244,11 +245,9 @@ class DoorAccess:
         returns="Links, devices and conflicts, the newest first",
         problems=("unknown_event",),
     )
-    async def list_doors(self, cached_event: CachedEvent) -> DoorsOut:
+    async def list_doors(self, key: ApiKey, cached_event: CachedEvent) -> DoorsOut:
         organizer, event_id = cached_event.event.organizer, cached_event.event.id
-        links = await self._unexpired_links(
-            await self.links.page(organizer, limits.PAGE_MAX_ROWS, event=event_id)
-        )
+        links = await self._unexpired_links(await self._managed_links(key, cached_event.event))
         devices = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event_id)
         for device in devices:
             await self._refresh_device_expiry(device)
@@ -260,6 +259,33 @@ class DoorAccess:
             [_device_out(device, ended=await self._has_ended(device)) for device in devices],
             [_conflict_out(conflict.value, device_names, attendee_names) for conflict in conflicts],
         )
+
+    async def _managed_links(self, key: ApiKey, event: Event) -> list[Record[DoorLink]]:
+        """Return the event's links, and those for all dates of its series if the key covers the series."""
+        links = await self.links.page(event.organizer, limits.PAGE_MAX_ROWS, event=event.id)
+        if (series := event.spec.series) and key.can_access_event(series.id):
+            links += [
+                link
+                for link in await self.links.page(event.organizer, limits.PAGE_MAX_ROWS)
+                if link.value.series == series.id and link.document.event != event.id
+            ]
+        return sorted(links, key=lambda link: link.position, reverse=True)
+
+    async def ending_series_links(self, organizer: str) -> list[tuple[DoorLink, Series]]:
+        """Return each series' longest link for all dates, if it ends soon and the series goes on."""
+        links = await self.links.page(organizer, limits.PAGE_MAX_ROWS)
+        valid = await self._unexpired_links(link for link in links if link.value.series)
+        longest = {
+            link.value.series: link.value for link in sorted(valid, key=lambda link: link.value.until_ms)
+        }
+        soon_ms = self._ports.clock.now_ms() + limits.DOOR_LINK_WARNING_DAYS * limits.DAY_MS
+        return [
+            (link, series)
+            for link in longest.values()
+            if link.until_ms <= soon_ms
+            and (series := await self._series.get_cached(organizer, link.series))
+            and series.next_start_ms(link.until_ms)
+        ]
 
     @Operation(
         "GET",
@@ -313,6 +339,7 @@ class DoorAccess:
             cached_event,
             now_ms,
             _needed_until_ms(event.spec) + max(to_last_occurrence_ms, 0),
+            covers_new_dates=bool(series_id) and key.can_access_event(series_id),
         )
         existing = await self._unexpired_links(
             await self.links.page(event.organizer, limits.PAGE_MAX_ROWS, event=event.id)
@@ -363,13 +390,15 @@ class DoorAccess:
         scope=Scope.WRITE,
         problems=("unknown_event", "unknown_door"),
     )
-    async def remove(self, door_id: str, cached_event: CachedEvent) -> None:
+    async def remove(self, key: ApiKey, door_id: str, cached_event: CachedEvent) -> None:
         """Revoke one device, or delete a link and revoke all its devices."""
         organizer, event_id = cached_event.event.organizer, cached_event.event.id
         devices = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event_id)
-        link = await self.links.get(organizer, door_id) if door_id.startswith(DOOR_LINK_PREFIX) else None
+        link = next(
+            (link for link in await self._managed_links(key, cached_event.event) if link.id == door_id), None
+        )
         affected = [device for device in devices if door_id in (device.id, device.value.link)]
-        if not affected and (link is None or link.document.event != event_id):
+        if not affected and link is None:
             raise Problem("unknown_door")
         if link is not None:
             await self.links.remove(organizer, door_id)
@@ -664,7 +693,9 @@ def _hashed_id(prefix: str, secret: str) -> str:
     return prefix + hashlib.sha256(secret.encode()).hexdigest()[:32]
 
 
-def _validated_expiry_ms(body: DoorLinkIn, cached_event: CachedEvent, now_ms: int, event_end_ms: int) -> int:
+def _validated_expiry_ms(
+    body: DoorLinkIn, cached_event: CachedEvent, now_ms: int, event_end_ms: int, *, covers_new_dates: bool
+) -> int:
     """Validate a new link's body and return when the link expires. Raises `Problem`."""
     faults: list[FieldFault] = []
     list_keys = [check_in_list.key for check_in_list in cached_event.event.spec.all_check_in_lists()]
@@ -674,10 +705,13 @@ def _validated_expiry_ms(body: DoorLinkIn, cached_event: CachedEvent, now_ms: in
             faults.append(FieldFault(f"/lists/{index}", "wrong_value", {"expected": expected}))
     default_expiry_ms = max(event_end_ms, now_ms) + _VALID_AFTER_EVENT_MS
     until_ms = default_expiry_ms if body.expires_at is None else parse_instant(body.expires_at)
+    latest_ms = default_expiry_ms + limits.DOOR_LINK_DAYS_MAX * limits.DAY_MS
+    if covers_new_dates:
+        latest_ms = max(latest_ms, now_ms + limits.DOOR_SERIES_LINK_DAYS_MAX * limits.DAY_MS)
     if until_ms is None:
         faults.append(FieldFault("/expires_at", "no_time"))
-    elif not now_ms < until_ms <= default_expiry_ms + limits.DOOR_LINK_DAYS_MAX * limits.DAY_MS:
-        latest = format_timestamp(default_expiry_ms + limits.DOOR_LINK_DAYS_MAX * limits.DAY_MS)
+    elif not now_ms < until_ms <= latest_ms:
+        latest = format_timestamp(latest_ms)
         faults.append(
             FieldFault("/expires_at", "out_of_range", {"expected": f"{format_timestamp(now_ms)} to {latest}"})
         )

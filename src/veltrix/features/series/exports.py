@@ -70,10 +70,10 @@ class SeriesExportOperations:
         row_kind = query.get("by", "registration")
         if row_kind not in _ROW_KINDS:
             raise invalid_query("by", "wrong_value", expected=", ".join(_ROW_KINDS))
-        series = (await self._store.find(key.organizer, series_id)).value
+        dates = await self._store.all_dates(await self._store.find(key.organizer, series_id))
         loaded = [
             await self._queries.event(occurrence.event)
-            for occurrence in sorted(series.dates, key=lambda occurrence: occurrence.starts)
+            for occurrence in sorted(dates, key=lambda occurrence: occurrence.starts)
             if occurrence.event and key.can_access_event(occurrence.event)
         ]
         views = [view for view in loaded if view is not None]

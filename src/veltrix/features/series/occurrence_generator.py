@@ -106,9 +106,7 @@ def with_planned_occurrences(series: Series, now_ms: int) -> Series:
         Occurrence(number, at).with_start(shift_local_time(at, series.moved_by))
         for number, at in enumerate(new_starts, series.next_number)
     ]
-    # The list has room for as many past occurrences as planned ones. Older ones drop out; their events stay.
-    by_planned_start = sorted([*series.dates, *added], key=lambda occurrence: occurrence.at)
-    occurrences = by_planned_start[-2 * limits.SERIES_DATES_MAX :]
+    occurrences = sorted([*series.dates, *added], key=lambda occurrence: occurrence.at)
     return msgspec.structs.replace(
         series, dates=occurrences, next_number=series.next_number + len(new_starts)
     )
@@ -182,6 +180,7 @@ class OccurrenceGenerator:
                 await self._store.delete(organizer, record.id)
                 return
         series = with_planned_occurrences(msgspec.structs.replace(record.value, unannounced=[]), now_ms)
+        series = await self._store.archive_oldest(organizer, record.id, series)
         if not series.slug:
             title = template_title(series.template)
             slug = await self._store.slugs.generate(organizer, record.id, title["values"][title["default"]])

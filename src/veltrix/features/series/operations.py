@@ -78,6 +78,10 @@ _FROM: Final = QueryParam(
     "from", "Only dates from this day on, such as `2031-03-01`.", {"type": "string", "format": "date"}
 )
 _TO: Final = QueryParam("to", "Only dates up to this day.", {"type": "string", "format": "date"})
+_ORDERS: Final = ("earliest", "latest")
+_ORDER: Final = QueryParam(
+    "order", "Which date comes first.", {"type": "string", "enum": [*_ORDERS], "default": "earliest"}
+)
 
 
 class SeriesMembers(Protocol):
@@ -295,12 +299,11 @@ class SeriesOperations:
         problems=("unknown_series",),
     )
     async def delete(self, organizer: str, series_id: str) -> None:
-        series = (await self._store.find(organizer, series_id)).value
-        await self._close_pass_sale(series.pass_event)
+        record = await self._store.find(organizer, series_id)
+        await self._close_pass_sale(record.value.pass_event)
         if self._members is not None:
-            event_ids = [*(occurrence.event for occurrence in series.dates), series.pass_event]
             await self._members.grant_occurrence_access(
-                organizer, series_id, [event_id for event_id in event_ids if event_id]
+                organizer, series_id, await self._store.all_events(record)
             )
         # `reconcile` deletes the series once it has queued this webhook, so a crash cannot lose the webhook.
         mark_dissolved = partial(_with_change, kind=ChangeKind.SERIES_DELETED, dedup_key="")
@@ -335,7 +338,7 @@ class SeriesOperations:
         "after every day.",
         scope=Scope.READ,
         filters_by_event=True,
-        query=(_FROM, _TO, CURSOR, LIMIT),
+        query=(_FROM, _TO, _ORDER, CURSOR, LIMIT),
         returns="A page",
         problems=("unknown_series", "bad_cursor"),
     )
@@ -347,16 +350,20 @@ class SeriesOperations:
         for name in ("from", "to"):
             if name in query and not _is_day(query[name]):
                 raise invalid_query(name, "no_day")
+        if query.get("order", "earliest") not in _ORDERS:
+            raise invalid_query("order", "wrong_value", expected=", ".join(_ORDERS))
+        is_reversed = query.get("order") == "latest"
         cursor_position = parse_cursor(query, "series-dates", record.id, str) or ""
         # Local times are compared as text, and "T99" sorts after every time of the last day.
         matching = []
-        for occurrence in series.dates:
+        for occurrence in await self._store.all_dates(record):
             is_too_early = "from" in query and not occurrence.is_upcoming_at(query["from"])
             is_too_late = "to" in query and occurrence.is_upcoming_at(query["to"] + "T99")
             position = f"{occurrence.starts} {occurrence.number:09}"
-            if position > cursor_position and not (is_too_early or is_too_late):
+            is_after_cursor = position < cursor_position if is_reversed else position > cursor_position
+            if (is_after_cursor or not cursor_position) and not (is_too_early or is_too_late):
                 matching.append((position, occurrence))
-        matching.sort()
+        matching.sort(reverse=is_reversed)
         page = matching[:limit]
         next_cursor = encode_cursor("series-dates", record.id, page[-1][0]) if len(matching) > limit else None
         unscheduled = {occurrence.number for occurrence in unscheduled_occurrences(series, now_ms)}

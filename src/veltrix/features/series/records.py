@@ -12,7 +12,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
+from functools import partial
 from hashlib import blake2b
+from itertools import groupby
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -129,7 +131,7 @@ class Series(msgspec.Struct):
     calendar: Recurrence
     """The rule that says when the series takes place, with its additional and excluded dates."""
     dates: list[Occurrence] = []
-    """The occurrences planned so far, including past ones."""
+    """The occurrences planned so far, including past ones, except those in the archive (`all_dates`)."""
     next_number: int = 1
     open: bool = False
     """Whether new occurrences open for registration immediately."""
@@ -207,6 +209,12 @@ class Series(msgspec.Struct):
         return next((occurrence for occurrence in self.dates if occurrence.event == event_id), None)
 
 
+class ArchivedYear(msgspec.Struct):
+    """The occurrences of one year for which `Series.dates` has no room any more."""
+
+    dates: list[Occurrence]
+
+
 _NO_SERIES: Final = Series(template={"time_zone": "UTC"}, model="", calendar=Recurrence(""))
 """The cache's sentinel for a series that does not exist, recognizable by its empty `model`."""
 _READ_FAILED: Final = Series(template={"time_zone": "UTC"}, model="", calendar=Recurrence(""))
@@ -225,10 +233,18 @@ def template_title(template: Mapping[str, Any]) -> Any:
     return title if isinstance(title, dict) else {"default": "en", "values": {"en": title}}
 
 
+def _with_dates(dates: Sequence[Occurrence], year: ArchivedYear | None) -> ArchivedYear:
+    by_number = {occurrence.number: occurrence for occurrence in (*(year.dates if year else ()), *dates)}
+    return ArchivedYear(list(by_number.values()))
+
+
 class SeriesStore:
     def __init__(self, ports: Ports, signer: Signer) -> None:
         self.records: RecordStore[Series] = RecordStore(ports.documents, signer, ports.entropy, KIND, Series)
         self._cache = RecordCache(self.records, ports.clock, _NO_SERIES, on_error=_READ_FAILED)
+        self._archive: RecordStore[ArchivedYear] = RecordStore(
+            ports.documents, signer, ports.entropy, "series_archive", ArchivedYear
+        )
         self._ports = ports
         self.slugs = SeriesSlugs(ports, signer)
         self.pass_sales = PassSaleStore(ports, signer)
@@ -264,6 +280,8 @@ class SeriesStore:
 
     async def delete(self, organizer: str, series_id: str) -> None:
         await self.slugs.release(organizer, series_id)
+        for year in await self._archived_years(organizer, series_id):
+            await self._archive.remove(organizer, year.id)
         await self.records.remove(organizer, series_id)
         self._cache.invalidate(organizer, series_id)
 
@@ -282,12 +300,45 @@ class SeriesStore:
 
     async def events_of(self, organizer: str, series_id: str) -> list[str]:
         record = await self.records.get(organizer, series_id) if is_id(SERIES, series_id) else None
-        return record.value.events if record else []
+        return await self.all_events(record) if record else []
 
     async def series_ids_by_event(self, organizer: str) -> dict[str, str]:
         return {
-            event: record.id for record in await self.list_all(organizer) for event in record.value.events
+            event: record.id
+            for record in await self.list_all(organizer)
+            for event in await self.all_events(record)
         }
+
+    async def all_events(self, record: Record[Series]) -> list[str]:
+        """Return `Series.events`, including those of the archived occurrences."""
+        return msgspec.structs.replace(record.value, dates=await self.all_dates(record)).events
+
+    async def all_dates(self, record: Record[Series]) -> list[Occurrence]:
+        """Return every occurrence that the series has had, including the archived ones."""
+        series = record.value
+        if series.next_number <= limits.SERIES_KEPT_DATES_MAX:
+            return series.dates
+        years = await self._archived_years(record.document.organizer, record.id)
+        archived = (occurrence for year in years for occurrence in year.value.dates)
+        # An occurrence is archived before it leaves the series, so both may have it.
+        by_number = {occurrence.number: occurrence for occurrence in (*archived, *series.dates)}
+        return sorted(by_number.values(), key=lambda occurrence: occurrence.at)
+
+    async def archive_oldest(self, organizer: str, series_id: str, series: Series) -> Series:
+        """Archive the occurrences that exceed the series' room, and return the series without them."""
+        oldest = series.dates[: -limits.SERIES_KEPT_DATES_MAX]
+        for year, dates in groupby(oldest, lambda occurrence: occurrence.at[:4]):
+            await self._archive.update(
+                organizer,
+                f"{series_id}-{year}",
+                partial(_with_dates, list(dates)),
+                self._ports.clock.now_ms(),
+                about=series_id,
+            )
+        return msgspec.structs.replace(series, dates=series.dates[len(oldest) :])
+
+    async def _archived_years(self, organizer: str, series_id: str) -> list[Record[ArchivedYear]]:
+        return await self._archive.page(organizer, limits.PAGE_MAX_ROWS, about=series_id)
 
     async def course_events(self, event: Event, *, limit: int = 0) -> Mapping[str, Event]:
         """Return the events of this event's course by id, at most the earliest `limit` (0 for all).

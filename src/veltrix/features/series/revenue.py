@@ -61,7 +61,7 @@ class SeriesRevenueOperations:
         series = await self._store.find(organizer, series_id)
         sums = dict[str, SeriesSum]()
         figures = defaultdict[str, Figures](Figures)
-        for event_id in series.value.events:
+        for event_id in await self._store.all_events(series):
             view = await self._queries.event(event_id)
             if view is None:
                 continue

@@ -143,7 +143,7 @@ class SeriesDateOut(msgspec.Struct, LocalStart):
 
 
 class SeriesDatePage(msgspec.Struct):
-    """A page of dates, the earliest first."""
+    """A page of dates."""
 
     items: list[SeriesDateOut]
     next_cursor: str | None

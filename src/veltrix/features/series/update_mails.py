@@ -87,6 +87,7 @@ class SeriesCancelledMail(DirectMail):
     occurrences: Sequence[CancelledOccurrence]
     refunded: bool
     keeps_donation: bool = False
+    note: str = ""
 
     @property
     def url(self) -> str:
@@ -135,6 +136,7 @@ class SeriesUpdateMails:
                 [_format_cancelled(occurrence, fmt) for occurrence in occurrences],
                 refunded,
                 keeps_donation=any(each.keeps_donation and not each.is_guest for each in occurrences),
+                note=occurrences[0].note,
             )
         else:
             changed = [_format_changed(occurrence, fmt) for occurrence in occurrences]

@@ -48,6 +48,8 @@ class AttendeeOccurrence(NamedTuple):
     """The calendar entries, which only holders of confirmed tickets get."""
     only_join_url_changed: bool = False
     """Whether the online join link is the only change to report."""
+    note: str = ""
+    """What the organizer wrote about the cancellation."""
 
 
 class SeriesChangeNotifier(Protocol):
@@ -116,6 +118,7 @@ class UpdateRecipients:
                         refunds=refunds and not (keeps_donation and registration.is_donation),
                         keeps_donation=keeps_donation,
                         only_join_url_changed=only_link,
+                        note=context.params.closure.note if context.params.closure else "",
                     )
                     people = await self._holders(booked, decrypted, calendar_sequence)
                     if action is What.CANCEL:

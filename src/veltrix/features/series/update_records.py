@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from enum import StrEnum
 from typing import Any
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from veltrix.domain import limits
 from veltrix.features.rescheduling.schemas import RescheduleBody
+from veltrix.features.series.records import Series
+from veltrix.formats.encoding.change_webhooks import ChangeKind
 from veltrix.foundation.jobs.runner import JobContext
 
 
@@ -27,6 +31,28 @@ class Inclusion(msgspec.Struct):
     """The ids of the events that the organizer included explicitly."""
     merge: bool
     """Whether the other edited occurrences get the update too, and keep only their edited values."""
+
+
+class Closure(msgspec.Struct):
+    """A period in which a series does not take place."""
+
+    exceptions: list[str]
+    """The days and planned times that the recurrence excludes."""
+    note: str = ""
+    """What the organizer writes to the attendees."""
+
+    def all_exceptions(self, series: Series, now: datetime) -> tuple[str, ...]:
+        """Return the series' exceptions and these. Past exceptions give way if the list is full."""
+        without = tuple(dict.fromkeys((*series.calendar.without, *self.exceptions)))
+        if len(without) > limits.SERIES_DATES_MAX:
+            without = tuple(exception for exception in without if exception >= f"{now.date()}")
+        return without
+
+    def applied_to(self, series: Series, now: datetime, dedup_key: str) -> Series:
+        """Return the series without the period, and with a pending webhook about the change."""
+        calendar = series.calendar._replace(without=self.all_exceptions(series, now))
+        unannounced = [*series.unannounced, (ChangeKind.SERIES_CHANGED, dedup_key)]
+        return msgspec.structs.replace(series, calendar=calendar, unannounced=unannounced)
 
 
 class SeriesUpdateParams(msgspec.Struct, omit_defaults=True):
@@ -77,6 +103,8 @@ class SeriesUpdateParams(msgspec.Struct, omit_defaults=True):
     """The source event's request, if the occurrences are rescheduled instead of patched."""
     all_upcoming: bool = False
     """Whether the update also covers the upcoming occurrences before the source event."""
+    closure: Closure | None = None
+    """Set if the cancellation covers only a period, so that the series goes on."""
 
 
 class SeriesUpdateProgress(msgspec.Struct, omit_defaults=True):

@@ -39,6 +39,7 @@ from veltrix.features.rescheduling.schemas import RescheduleBody
 from veltrix.features.series.occurrence_generator import (
     OccurrenceGenerator,
     series_api_key,
+    series_local_now,
     upcoming_occurrences,
 )
 from veltrix.features.series.occurrence_settings import (
@@ -471,6 +472,10 @@ class SeriesUpdates:
             if await self._follows_message(context):
                 return At(self._clock.now_ms() + _QUEUE_POLL_MS)
             await self._recipients.notify(context, series)
+        if params.closure:
+            await self._generator.reconcile(
+                await self._store.find(context.organizer, params.series), prune=True
+            )
         return Step.DONE
 
     async def _own_fields(self, context: UpdateContext, series: Series) -> dict[str, list[str]]:
@@ -498,6 +503,11 @@ class SeriesUpdates:
         """Apply the update to the template for future occurrences. A cancellation ends the recurrence
         instead."""
         params, progress = context.params, context.progress
+        if params.closure:
+            now = series_local_now(series, self._clock.now_ms())
+            close = partial(params.closure.applied_to, now=now, dedup_key=context.id)
+            await self._store.update(context.organizer, params.series, close)
+            return
         series = await self._with_current_dates(series, params.event)
         source = series.occurrence_of(params.event)
         view = await self._queries.event(params.event)
@@ -623,7 +633,7 @@ class SeriesUpdates:
             await self._requests.send(
                 context, "POST", f"{path}/cancel", item_key=f"cancel-{occurrence.number}"
             )
-        if refunds:
+        if refunds and await self._queries.registrations(Filter(occurrence.event), after=-1, limit=1):
             body = {"action": "return_money", "at_once": True}
             if context.params.keep_donations:
                 body |= {"action": "return_part", "percent": 100}

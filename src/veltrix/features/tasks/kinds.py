@@ -98,6 +98,11 @@ def _erasure_day(task: Task, fmt: Formatter) -> str:
     return fmt.day(task.values[0])
 
 
+def _ending_link(task: Task, fmt: Formatter) -> str:
+    _, title, ends_at, zone = task.values
+    return f"{title} · {fmt.day(ends_at, zone)}"
+
+
 def _series_title(task: Task, _fmt: Formatter) -> str:
     _, title = task.values
     return title
@@ -182,6 +187,8 @@ class TaskKind(StrEnum):
     UNBOOKABLE_ROOMS = "unbookable_rooms", TaskSpec("/slots")
     # Ticket types are on none of the event's check-in lists.
     NO_ENTRANCE = "no_entrance", TaskSpec("/door")
+    # The helpers' link for all dates of a series ends soon, and the series goes on.
+    DOOR_LINK_ENDING = "door_link_ending", TaskSpec("/console", detail=_ending_link)
     # Unpaid orders look suspicious, and may need to be released.
     SUSPICIOUS = "suspicious", TaskSpec("/people?suspicious=true")
     # Orders were refused because one address or network has too many unpaid tickets.

@@ -18,6 +18,7 @@ from veltrix.domain.circuit_breakers import TargetState
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.events.times import known_or
 from veltrix.domain.money.transfer_calendar import offers_transfer
+from veltrix.features.door.access import DoorAccess
 from veltrix.features.invoices.issuer import InvoiceDetailsOperations
 from veltrix.features.messaging.bounce_inboxes import BounceInboxes
 from veltrix.features.messaging.mail_backlog import MailBacklog
@@ -35,6 +36,7 @@ from veltrix.features.payments.online.test_mode_provider import TEST_MODE_PROVID
 from veltrix.features.payments.online.unaccounted import UnaccountedStore
 from veltrix.features.payments.online.webhook_monitor import organizers_with_refused_webhooks
 from veltrix.features.people.expiry_records import ExpiryStore
+from veltrix.features.series.records import template_title
 from veltrix.features.tasks.change_tasks import ChangeTaskFinder
 from veltrix.features.tasks.kinds import PAYMENT_ACCOUNT_PAGE, Task, TaskKind
 from veltrix.features.tasks.unsellable import (
@@ -91,6 +93,7 @@ class OrganizationTaskFinder:
     files: AnswerFileStore
     changes: ChangeTaskFinder
     name_expiry: ExpiryStore
+    doors: DoorAccess
 
     async def find(self, organizer: str, views: Sequence[EventView]) -> list[Task]:
         upcoming = [view for view in views if view.event.status in UPCOMING]
@@ -101,6 +104,7 @@ class OrganizationTaskFinder:
             self._stalled_work(organizer),
             self._webhook_tasks(organizer),
             self._expiring_names(organizer),
+            self._ending_door_links(organizer),
             self._upload_tasks(organizer, upcoming),
             self._payment_tasks(organizer, upcoming),
             self._waiting_refunds(organizer),
@@ -166,6 +170,20 @@ class OrganizationTaskFinder:
         if record := await self.name_expiry.find(organizer):
             erases_at = format_timestamp(record.value.erases_ms)
             yield Task(TaskKind.NAMES_EXPIRING, count=record.value.announced, values=(erases_at,))
+
+    async def _ending_door_links(self, organizer: str) -> AsyncIterator[Task]:
+        for link, series in await self.doors.ending_series_links(organizer):
+            title = template_title(series.template)
+            yield Task(
+                TaskKind.DOOR_LINK_ENDING,
+                values=(
+                    link.series,
+                    title["values"][title["default"]],
+                    format_timestamp(link.until_ms - 1),
+                    series.zone,
+                ),
+                path=f"/console/series/{link.series}/door",
+            )
 
     async def _upload_tasks(self, organizer: str, upcoming: Sequence[EventView]) -> AsyncIterator[Task]:
         events = [view.event for view in upcoming if view.event.spec.form.file_keys]

@@ -18,6 +18,7 @@ from veltrix.formats.formatting.slot_labels import ticket_kind_label
 from veltrix.formats.texts import texts
 
 _FULL_PERCENT = 100
+_HOUR_MS = 3_600_000
 
 
 def refund_terms(promised: Sequence[PromisedRefund], now_ms: int, zone: str, language: str) -> str:
@@ -97,6 +98,18 @@ def regular_terms(
         for terms, titles in titles_by_terms.items()
         if terms
     )
+
+
+def deadline_before_entry(lead_ms: int, language: str) -> str:
+    """Describe a deadline that depends on the buyer's slot, such as "until 2 days before your entry time"."""
+    words = texts(language, "pages")["slots"]
+    if not lead_ms:
+        return str(words["until_entry"])
+    days, rest_ms = divmod(lead_ms, limits.DAY_MS)
+    duration = (
+        words["hours"].format(count=lead_ms // _HOUR_MS) if rest_ms else words["days"].format(count=days)
+    )
+    return str(words["until_before_entry"].format(duration=duration))
 
 
 def offer_deadline(offer: FullRefund, deadline: str, language: str) -> str:

@@ -32,7 +32,7 @@ from veltrix.domain.events.event import (
     WaitlistMode,
     Window,
 )
-from veltrix.domain.events.programme import ProgrammeItem, SlotRow
+from veltrix.domain.events.programme import EntryHours, ProgrammeItem, SlotRow
 from veltrix.domain.events.questions import Condition
 from veltrix.domain.languages import best_tag, tag_of
 from veltrix.domain.seats.validation import with_hall_capacities
@@ -288,7 +288,7 @@ def _parse_ticket_type(
         pools = (event.pools[0].key,)
     price = body.price or PriceIn()
     title = body.title if body.title is not None else body.key
-    required = body.membership
+    required, hours = body.membership, body.entry_hours
     return TicketType(
         body.key,
         parse_text(f"{pointer}/title", title, faults),
@@ -320,6 +320,7 @@ def _parse_ticket_type(
         valid_days=None if body.days is None else tuple(body.days),
         admits=body.admits,
         membership=None if required is None else MembershipTerms(required.list_id, required.per_member),
+        entry_hours=None if hours is None else EntryHours(hours.starts, hours.ends),
     )
 
 

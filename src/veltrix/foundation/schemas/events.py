@@ -59,6 +59,7 @@ from veltrix.foundation.schemas.payment_methods import (
 from veltrix.foundation.schemas.prices import PassTermsBody, PriceIn, TaxPartIn, TaxPartOut
 from veltrix.foundation.schemas.registration_requests import Metadata
 from veltrix.foundation.schemas.registration_responses import Price, format_timestamp
+from veltrix.foundation.schemas.slots import EntryHoursBody
 from veltrix.foundation.schemas.unsupported_pairs import unsupported_pairs
 from veltrix.foundation.web.problems import Explained, translate_faults
 from veltrix.foundation.web.read_only_fields import without_read_only
@@ -119,6 +120,7 @@ class TicketTypeIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=Tru
     # People per ticket: several for a group ticket, and 0 for a donation.
     admits: Annotated[int, Meta(ge=0, le=limits.TICKETS_PER_REGISTRATION_MAX)] = 1
     membership: RequiredMembership | None = None
+    entry_hours: EntryHoursBody | None = None
 
 
 class WindowIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -405,6 +407,7 @@ class TicketTypeOut(msgspec.Struct, omit_defaults=True):
     days: list[str] | UnsetType = UNSET
     admits: int = 1
     membership: RequiredMembership | None = None
+    entry_hours: EntryHoursBody | None = None
 
     @property
     def is_donation(self) -> bool:
@@ -691,7 +694,7 @@ def _with_private_fields(
 
 
 def _ticket_type_out(ticket_type: TicketType) -> TicketTypeOut:
-    terms = ticket_type.membership
+    terms, hours = ticket_type.membership, ticket_type.entry_hours
     return TicketTypeOut(
         ticket_type.key,
         text_out(ticket_type.title),
@@ -723,6 +726,7 @@ def _ticket_type_out(ticket_type: TicketType) -> TicketTypeOut:
         days=UNSET if ticket_type.valid_days is None else list(ticket_type.valid_days),
         admits=ticket_type.admits,
         membership=None if terms is None else RequiredMembership(terms.list_id, terms.per_member),
+        entry_hours=None if hours is None else EntryHoursBody(hours.starts, hours.ends),
     )
 
 

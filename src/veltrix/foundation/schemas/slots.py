@@ -21,6 +21,14 @@ from veltrix.ports.queries import EventView
 _CACHED_LISTS_MAX: Final = 32
 
 
+class EntryHoursBody(msgspec.Struct, forbid_unknown_fields=True):
+    """The category books only the entry slots that begin at `from` or later, and before `until`. Both are
+    local times of day, and the span may cross midnight."""
+
+    starts: Annotated[str, Meta(max_length=20, examples=["18:00"])] = msgspec.field(name="from")
+    ends: Annotated[str, Meta(max_length=20, examples=["18:00"])] = msgspec.field(name="until")
+
+
 class SlotOut(msgspec.Struct):
     """A time slot. `item` is the key in its programme item's `slots`."""
 

@@ -55,6 +55,7 @@ EXEMPT_STORES_BY_REASON = {
         provider_row provider_statement account_check payment_account_ids
         another_date answers-deleted booking card_visit closed_month door_conflict event_settlement
         vat_correction vat_repair postponement_repair repaired_vat wrong_invoice
+        series_archive
         series_repair series-owner pass_sale consent_check unseen_consents name_expiry expiry_entries
         file-erasures invoice_check job-people job-report payment-answer payment_problem practice_payment
         invitation-quota invitation-review mail_catch_up waiting_refund reaction_backlog reaction_cursor

@@ -35,13 +35,12 @@ def chosen_slot(
     if requested_key:
         slot = find_slot(spec, requested_key)
     else:
-        slots = event_slots(spec, ticket_type)
-        if not slots:
+        if ticket_type not in spec.timed_ticket_types:
             return None
-        slot = _default_slot(context, slots, party_size)
+        slot = _default_slot(context, event_slots(spec, ticket_type), party_size)
         if slot is None:
             return refused(Refusal.SLOT_NOT_OFFERED, f"category {ticket_type!r} needs a slot")
-    if slot is None or ticket_type not in slot.row.ticket_types:
+    if slot is None or ticket_type not in slot.ticket_types:
         return refused(Refusal.SLOT_NOT_OFFERED, f"category {ticket_type!r} has no such slot")
     if not _is_offered(context, slot):
         return refused(Refusal.SLOT_NOT_OFFERED, f"slot {slot.key!r} is cancelled or has begun")

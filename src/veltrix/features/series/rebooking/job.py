@@ -30,9 +30,10 @@ from veltrix.domain.commands import (
     Register,
     ReleaseHold,
 )
-from veltrix.domain.events.event import EventSpec, EventStatus
+from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.bookings import awaits_shared_transfer
+from veltrix.domain.money.entry_delays import entry_delay_ms, spec_for_refunds
 from veltrix.domain.money.moved_terms import rebooked_terms, rebooked_ticket_terms
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.pricing import all_steps
@@ -268,6 +269,12 @@ class RebookingJob:
             raise Problem("overloaded")
         return outcome
 
+    async def _refund_view(self, cached_event: CachedEvent) -> Event:
+        """Return the event as the refund terms of its partition's rules see it."""
+        event, since = cached_event.event, Fix.DEADLINES_FROM_ENTRY.since
+        has_fix = await self._gateway.has_rules(cached_event.partition, since)
+        return event if has_fix else replace(event, spec=spec_for_refunds(event.spec, since - 1))
+
     async def _join(self, context: _Context, departure: Departure, new: Registration) -> NextStep:
         """Record `new` as the replacement, and hand it what the departure set aside (`account.rebooked`)."""
         organizer = context.organizer
@@ -287,6 +294,7 @@ class RebookingJob:
             payment_arrangements if any(payment_arrangements) else UNSET,
         )  # fmt: skip
         source, target = await self._event_cache.latest(old.event), await self._event_cache.latest(new.event)
+        old_event, new_spec = await self._refund_view(source), (await self._refund_view(target)).spec
         # Older versions of the business rules cannot carry over discounts and refund terms.
         if await self._gateway.has_rules(target.partition, Fix.REBOOKING_KEEPS_TERMS.since):
             command = replace(
@@ -294,13 +302,20 @@ class RebookingJob:
                 discounts=tuple(
                     _moved_discount(ticket, source, target) for ticket in _tickets_with_addons(old)
                 ),
-                terms=rebooked_terms(source.event, old, target.event.spec, new) if old.payment else UNSET,
+                terms=rebooked_terms(old_event, old, new_spec, new) if old.payment else UNSET,
                 test_payments=old.account.test_payments or UNSET,
                 shared_deadline_ms=departure.shared_deadline_ms,
             )
         ticket_terms = tuple(
-            rebooked_ticket_terms(source.event.spec, old, ticket, target.event.spec, new.decided_ms)
-            for ticket in _tickets_with_addons(old)
+            rebooked_ticket_terms(
+                old_event.spec,
+                old,
+                ticket,
+                new_spec,
+                new.decided_ms,
+                entry_delay_ms(new_spec, new, new.find_item(number)),
+            )
+            for ticket, number in zip(_tickets_with_addons(old), departure.new_ticket_numbers, strict=False)
         )
         if any(ticket_terms) and await self._gateway.has_rules(
             target.partition, Fix.TICKET_REFUND_RIGHTS.since

@@ -18,6 +18,7 @@ from msgspec import UNSET, UnsetType
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, TicketType
 from veltrix.domain.money.bookings import awaits_shared_transfer, is_incomplete
+from veltrix.domain.money.entry_delays import entry_delay_ms
 from veltrix.domain.money.refunds import bought_ms, has_full_refund_offer
 from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.orders.registration import (
@@ -471,7 +472,8 @@ def _may_rebook(
         return True
     if series.changeable_until is None:
         return False
-    deadline_ms = event.spec.planned_start_ms() - series.changeable_until * 3_600_000  # it is in hours
+    entry_ms = event.spec.planned_start_ms() + entry_delay_ms(event.spec, registration)
+    deadline_ms = entry_ms - series.changeable_until * 3_600_000  # it is in hours
     return event.spec.schedule_time_ms(now_ms) < deadline_ms
 
 
@@ -494,7 +496,7 @@ def _has_moved_since(event: Event, since_ms: int) -> bool:
 def entry_times(spec: EventSpec, registration: Registration) -> list[Slot]:
     """Return the time slots that are valid for all of the registration's timed tickets."""
     timed = {ticket.ticket_type for ticket in registration.tickets() if ticket.slot}
-    return [slot for slot in event_slots(spec) if timed.issubset(slot.row.ticket_types)] if timed else []
+    return [slot for slot in event_slots(spec) if timed.issubset(slot.ticket_types)] if timed else []
 
 
 def has_room_for(
@@ -523,7 +525,7 @@ def has_room_for(
             return False
         if ticket.slot:
             slot = find_slot(spec, slot_key if slot_key and not ticket.addon else ticket.slot)
-            if slot is None or slot.is_closed or type_key not in slot.row.ticket_types:
+            if slot is None or slot.is_closed or type_key not in slot.ticket_types:
                 return False
             # The party is the group that enters together. A new entry time applies to all timed tickets.
             party = [

@@ -25,7 +25,7 @@ from veltrix.pages.console.common.forms import slugify
 
 _shared_by_steps: Final = attrgetter(
     "hidden", "needs_code", "needs_approval", "tax_percent", "summary", "opens_at", "price.currency", "days",
-    "membership",
+    "membership", "entry_hours",
 )  # fmt: skip
 """Gets the attributes that must be equal in all price steps of one ticket type."""
 Code = AccessCodeOut | CodeBatchOut

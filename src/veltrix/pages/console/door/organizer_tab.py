@@ -10,6 +10,8 @@ The signed-in member of the organizer's team (`visitor`) can also check a ticket
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
+from datetime import timedelta
 from typing import Any, Final
 
 from veltrix.domain import limits
@@ -19,12 +21,15 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.slots.timetable import Slot, find_slot
 from veltrix.features.door.access import DoorLinkOut, DoorsOut
 from veltrix.features.door.sale_schemas import DoorSummaryOut
+from veltrix.features.series.schemas import SeriesOut, recurrence_of
+from veltrix.formats.formatting.formats import local_day
 from veltrix.formats.formatting.number_parsing import parse_count
 from veltrix.formats.formatting.qr_codes import qr_code
 from veltrix.formats.formatting.slot_labels import slot_label
 from veltrix.formats.formatting.time_parsing import typed_instant
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.schemas.events import CheckInListOut, EventOut
+from veltrix.foundation.schemas.recurrence import is_finite
 from veltrix.foundation.schemas.registration_responses import CheckedIn
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
@@ -51,8 +56,13 @@ from veltrix.ports.errors import PortError
 _MEMBER_DEVICE_LIFETIME_MS: Final = 18 * 3_600_000
 _DIALOG_TEMPLATES: Final = {"link": "new_door_link.html", "lists": "new_check_in_list.html"}
 """The template of each dialog, by the value of `show` or `action`."""
-_LIST_FIELDS: Final = {"opens_at": "opens", "closes_at": "closes", "times": "times"}
-"""The form field that shows the errors of each API field of a check-in list."""
+_LIST_FIELDS: Final = {
+    "opens_at": "opens",
+    "closes_at": "closes",
+    "times": "times",
+    "expires_at": "expires_at",
+}
+"""The form field that shows the errors of each API field of a check-in list or link."""
 
 
 class DoorPages(PageGroup):
@@ -92,7 +102,11 @@ class DoorPages(PageGroup):
                 visitor,
                 _DIALOG_TEMPLATES[dialog],
                 event,
-                fields={"times": "1", "all_dates": visitor.query.get("all_dates", "")},
+                fields={
+                    "times": "1",
+                    "all_dates": visitor.query.get("all_dates", ""),
+                    "expires_at": await _suggested_last_day(visitor, event),
+                },
             )
         # Any other value of `show` may be the id of a helper link.
         return await self._page(visitor, event, link=dialog)
@@ -209,6 +223,8 @@ class DoorPages(PageGroup):
                     name: bool(fields.get(name)) for name in ("all_dates", "may_sell", "may_refund")
                 }
                 body = {"label": fields.get("label", ""), "lists": lists, **permissions}
+                if permissions["all_dates"] and (last_day := fields.get("expires_at")):
+                    body["expires_at"] = typed_instant(last_day, event.time_zone, end_of_day=True)
                 key = fields.get("key", "")
                 link = await visitor.api.call(DoorLinkOut, "POST", f"{path}/doors", body, key=key)
                 return _render(
@@ -317,6 +333,18 @@ def _time_warning(visitor: Visitor, slots: list[Slot]) -> str:
     if not slots or is_on_time:
         return ""
     return str(visitor.text["doors"]["early" if unfinished_slots else "late"])
+
+
+async def _suggested_last_day(visitor: Visitor, event: EventOut) -> str:
+    """Suggest a year for a link to a series that has no end, and so no last date with which to expire."""
+    today = local_day(visitor.fmt.now_ms, event.time_zone)
+    # The margin leaves room for the rest of the last day, and for a clock change.
+    last_day = today + timedelta(days=limits.DOOR_SERIES_LINK_DAYS_MAX - 2)
+    if event.series and local_day(event.planned_start_ms(), event.time_zone) < last_day:
+        with suppress(Problem):  # the member may have access only to this date
+            series = await visitor.api.read(SeriesOut, f"/v1/series/{event.series}")
+            return "" if is_finite(recurrence_of(series), series.time_zone) else last_day.isoformat()
+    return ""
 
 
 def _list_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:

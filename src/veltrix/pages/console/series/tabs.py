@@ -6,6 +6,7 @@ Multi-visit passes are sold through one more event, which is not an occurrence.
 
 from __future__ import annotations
 
+from calendar import monthrange
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import date, timedelta
@@ -20,7 +21,9 @@ from veltrix.features.series.passes.sales import PassSaleOut
 from veltrix.features.series.revenue import SeriesSums
 from veltrix.features.series.schemas import SeriesDateOut, SeriesDatePage
 from veltrix.features.tasks.operations import SearchResult
+from veltrix.formats.formatting.locales import format_month
 from veltrix.foundation.schemas.events import EventOut
+from veltrix.foundation.schemas.recurrence import parse_day
 from veltrix.foundation.schemas.registration_responses import RegistrationOut
 from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.events import uses_test_payments
@@ -37,7 +40,18 @@ _SUMMED_AT_ONCE_MAX: Final = 50
 """For a series with more occurrences than this, the money totals are computed only on request."""
 _SERIES_PEOPLE_ROWS_MAX: Final = 2_000
 """The most registrations that are read for one page of attendees."""
+_MONTH_YEARS_MAX: Final = 30
+"""The most years whose months are linked."""
 _ACTIVE_STATUSES: Final = "confirmed,held,waitlisted"
+
+
+class Period(NamedTuple):
+    """The occurrences that a tab lists: the upcoming ones, the past ones, or those of a month."""
+
+    when: str
+    """`upcoming`, `past`, or a month such as `2031-03`."""
+    bounds: dict[str, object]
+    """The query that selects them in the API."""
 
 
 class DateRow(NamedTuple):
@@ -70,11 +84,10 @@ class SeriesTabs(PageGroup):
     async def dates(self, visitor: Visitor) -> HttpResponse:
         whole_series = await visitor.enter_series()
         query = visitor.query
-        is_past = _is_past(whole_series, query)
+        period = _period(whole_series, query)
         cursor = query.get("cursor", "")
-        page = await _dates(
-            visitor, whole_series, is_past, _ROWS if cursor or is_past else _FIRST_PAGE_ROWS, cursor
-        )
+        row_count = _ROWS if cursor or period.when != "upcoming" else _FIRST_PAGE_ROWS
+        page = await _dates(visitor, whole_series, period, row_count, cursor)
         pass_sale = await visitor.api.read(PassSaleOut, f"{whole_series.api_path}/cards")
         # `model` is the occurrence whose settings represent the series.
         series, model = whole_series.series, whole_series.model
@@ -87,9 +100,11 @@ class SeriesTabs(PageGroup):
             "series.html",
             series=series,
             here=whole_series.path,
-            filters=_filters(visitor, whole_series, is_past),
+            filters=_filters(visitor, whole_series, period),
+            months=await _month_links(visitor, whole_series, period),
+            is_past=period.when == "past",
             rows=[_date_row(visitor, whole_series, occurrence) for occurrence in page.items],
-            more=_next_page_url(page.next_cursor, is_past),
+            more=_next_page_url(page.next_cursor, period),
             settings=await settings_of(visitor, whole_series, pass_sale),
             practising=has_passes_or_rebooking
             and model is not None
@@ -101,7 +116,7 @@ class SeriesTabs(PageGroup):
         """List the attendees of one page of occurrences, with one row per person. A search covers all."""
         whole_series = await visitor.enter_series()
         query = visitor.query
-        is_past = _is_past(whole_series, query)
+        period = _period(whole_series, query)
         search = query.get("q", "").strip()[: limits.SEARCH_TEXT_MAX_CHARS]
         cursor = query.get("cursor", "")
         if ticket_code_in(search):
@@ -109,7 +124,7 @@ class SeriesTabs(PageGroup):
         if search:
             days, next_cursor = await _dates_with_matches(visitor, whole_series, search, cursor)
         else:
-            days, next_cursor = await _booked_dates(visitor, whole_series, is_past, cursor)
+            days, next_cursor = await _booked_dates(visitor, whole_series, period, cursor)
         people = dict[str, PersonRow]()
         is_complete = True
         slot = query.get("slot", "")
@@ -130,13 +145,13 @@ class SeriesTabs(PageGroup):
         return visitor.page(
             "series_people.html",
             here=whole_series.path,
-            filters=_filters(visitor, whole_series, is_past),
-            when="past" if is_past else "upcoming",
+            filters=_filters(visitor, whole_series, period),
+            when=period.when,
             search=search,
             slots=await slot_options(visitor, whole_series.model) if whole_series.model else {},
             people=sorted(people.values(), key=lambda person: person.name.casefold()),
             is_complete=is_complete,
-            more=_next_page_url(next_cursor, is_past, q=search, slot=slot),
+            more=_next_page_url(next_cursor, period, q=search, slot=slot),
         )
 
     @console_page("GET", "/series/{series}/people", "seriesPeople", Scope.READ)
@@ -174,25 +189,47 @@ class SeriesTabs(PageGroup):
         )
 
 
-def _is_past(whole_series: WholeSeries, query: dict[str, str]) -> bool:
-    return query.get("when", "upcoming" if whole_series.upcoming else "past") == "past"
+def _period(whole_series: WholeSeries, query: dict[str, str]) -> Period:
+    when = query.get("when", "upcoming" if whole_series.upcoming else "past")
+    today = date.fromisoformat(whole_series.now[:10])
+    if when == "past":
+        return Period(when, {"to": today - timedelta(days=1), "order": "latest"})
+    if first := parse_day(f"{when}-01"):
+        return Period(when, {"from": first, "to": first.replace(day=monthrange(first.year, first.month)[1])})
+    return Period("upcoming", {"from": today})
+
+
+async def _month_links(visitor: Visitor, whole_series: WholeSeries, period: Period) -> dict[int, list[Link]]:
+    """Link the months from the first to the last occurrence, by year. A short series needs no links."""
+    path = f"{whole_series.api_path}/dates"
+    earliest = await visitor.api.read(SeriesDatePage, path, limit=_FIRST_PAGE_ROWS)
+    if earliest.next_cursor is None:
+        return {}
+    latest = await visitor.api.read(SeriesDatePage, path, limit=1, order="latest")
+    first, last = earliest.items[0].starts_at[:7], latest.items[0].starts_at[:7]
+    return {
+        year: [
+            Link(format_month(number, visitor.fmt.language), f"?when={month}", current=month == period.when)
+            for number in range(1, 13)
+            if first <= (month := f"{year}-{number:02}") <= last
+        ]
+        for year in reversed(range(int(first[:4]), int(last[:4]) + 1)[:_MONTH_YEARS_MAX])
+    }
 
 
 async def _dates(
-    visitor: Visitor, whole_series: WholeSeries, is_past: bool, limit: int, cursor: str
+    visitor: Visitor, whole_series: WholeSeries, period: Period, limit: int, cursor: str
 ) -> SeriesDatePage:
-    today = date.fromisoformat(whole_series.now[:10])
-    days = {"to": today - timedelta(days=1)} if is_past else {"from": today}
     return await visitor.api.read(
-        SeriesDatePage, f"{whole_series.api_path}/dates", limit=limit, cursor=cursor, **days
+        SeriesDatePage, f"{whole_series.api_path}/dates", limit=limit, cursor=cursor, **period.bounds
     )
 
 
 async def _booked_dates(
-    visitor: Visitor, whole_series: WholeSeries, is_past: bool, cursor: str
+    visitor: Visitor, whole_series: WholeSeries, period: Period, cursor: str
 ) -> tuple[dict[str, str], str | None]:
     """Return the day of each occurrence of a page that has orders, by event id, and the next cursor."""
-    page = await _dates(visitor, whole_series, is_past, _ROWS, cursor)
+    page = await _dates(visitor, whole_series, period, _ROWS, cursor)
     days = {}
     for occurrence in page.items:
         if occurrence.event and occurrence.status != "cancelled" and (occurrence.taken or occurrence.waiting):
@@ -214,17 +251,26 @@ async def _dates_with_matches(
     return days, found.next_cursor
 
 
-def _next_page_url(cursor: str | None, is_past: bool, **query: str) -> str:
+def _next_page_url(cursor: str | None, period: Period, **query: str) -> str:
     if not cursor:
         return ""
-    return "?" + urlencode(query | {"when": "past" if is_past else "upcoming", "cursor": cursor})
+    return "?" + urlencode(query | {"when": period.when, "cursor": cursor})
 
 
-def _filters(visitor: Visitor, whole_series: WholeSeries, is_past: bool) -> list[Link]:
+def _filters(visitor: Visitor, whole_series: WholeSeries, period: Period) -> list[Link]:
     words = visitor.text["series"]
-    links = [Link(f"{words['upcoming']} {whole_series.series.coming}", "?when=upcoming", current=not is_past)]
+    is_past = period.when == "past"
+    links = [
+        Link(
+            f"{words['upcoming']} {whole_series.series.coming}",
+            "?when=upcoming",
+            current=period.when == "upcoming",
+        )
+    ]
     if is_past or whole_series.series.starts_at < whole_series.now:
         links.append(Link(words["past"], "?when=past", current=is_past))
+    if month := parse_day(f"{period.when}-01"):
+        links.append(Link(visitor.fmt.month(month), f"?when={period.when}", current=True))
     return links
 
 

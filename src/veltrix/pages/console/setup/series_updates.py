@@ -37,7 +37,7 @@ from veltrix.ports.access import Scope
 _INCLUDE_PREFIX: Final = "also."
 
 
-class _RefundTotals(NamedTuple):
+class RefundTotals(NamedTuple):
     """Formatted sums of money for the preview of a cancellation."""
 
     refund: str
@@ -73,7 +73,7 @@ class LaterDatePages(PageGroup):
         event = await api.read(EventOut, f"/v1/events/{fields.get('event', '')}")
         preview = await api.read(LaterDates, f"{series.api_path}/changes", event=event.id, what=action)
         paid = is_paid(event)
-        totals = await _refund_totals(visitor, preview.dates if action == "cancel" and paid else [])
+        totals = await refund_totals(visitor, preview.dates if action == "cancel" and paid else [])
         return visitor.page(
             "later_dates.html",
             problem,
@@ -111,12 +111,12 @@ async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpRes
     return visitor.redirect(f"/console/series/{series}", f"later_{body['what']}")
 
 
-async def _refund_totals(visitor: Visitor, dates: list[SeriesDateOut]) -> _RefundTotals:
+async def refund_totals(visitor: Visitor, dates: list[SeriesDateOut]) -> RefundTotals:
     """Return the formatted sums that cancelling these occurrences would and would not refund.
 
     Money is not refunded if it was charged back, or if its refund has failed before.
     """
-    refunds, unsent, tickets, donations = (Counter[str]() for _ in _RefundTotals._fields)
+    refunds, unsent, tickets, donations = (Counter[str]() for _ in RefundTotals._fields)
     for path in (f"/v1/events/{date.event}" for date in dates if date.event):
         summary = await visitor.api.read(EventSummary, f"{path}/summary")
         if (sums := summary.payments) and sums.payers:
@@ -130,7 +130,7 @@ async def _refund_totals(visitor: Visitor, dates: list[SeriesDateOut]) -> _Refun
         return " + ".join(visitor.fmt.money(minor, currency) for currency, minor in sums.items() if minor > 0)
 
     ticket_sums = " + ".join(visitor.fmt.money(minor, currency) for currency, minor in tickets.items())
-    return _RefundTotals(format_sums(refunds), format_sums(unsent), ticket_sums, format_sums(donations))
+    return RefundTotals(format_sums(refunds), format_sums(unsent), ticket_sums, format_sums(donations))
 
 
 def _requested_action(fields: Fields) -> str:

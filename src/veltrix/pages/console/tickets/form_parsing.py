@@ -550,5 +550,5 @@ def _parse_membership(row: Row) -> dict[str, Any] | None:
 
 
 def _shared_step_fields(final_step: TicketTypeBody) -> TicketTypeBody:
-    names = (*_SHARED_STEP_FIELDS, "days", "admits", "membership")
+    names = (*_SHARED_STEP_FIELDS, "days", "admits", "membership", "entry_hours")
     return {name: final_step[name] for name in names if name in final_step}

@@ -36,6 +36,7 @@ from veltrix.pages.console.common.slot_rows import SlotRowView, read_slot_rows, 
 from veltrix.pages.console.common.text_edits import review_translations
 from veltrix.pages.console.common.ticket_types import currency_of, ticket_types
 from veltrix.pages.console.setup.settings_dialogs import programme_days
+from veltrix.pages.console.tickets.entry_hours import timed_ticket_types
 from veltrix.pages.console.tickets.form_values import Row as FormValues
 from veltrix.pages.console.tickets.slot_corrections import ask_about_doubtful_times, with_cancelled_slots
 from veltrix.pages.console.tickets.slot_forms import (
@@ -78,7 +79,13 @@ class SlotPages(PageGroup):
             for booking in reversed(await _bookings(visitor, event, booked))
             if not booking.waiting
         }
-        return visitor.page("slots.html", event=event, rows=rows, parties=parties)
+        return visitor.page(
+            "slots.html",
+            event=event,
+            rows=rows,
+            parties=parties,
+            has_entry_times=bool(timed_ticket_types(event)),
+        )
 
     @console_page("GET", "/events/{event}/slots/new", "newSlots", Scope.WRITE)
     async def new(self, visitor: Visitor) -> HttpResponse:

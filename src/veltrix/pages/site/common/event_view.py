@@ -31,6 +31,7 @@ from veltrix.domain.events.event import (
     Window,
 )
 from veltrix.domain.money.currencies import MINOR_DIGITS
+from veltrix.domain.money.entry_delays import longest_delay_ms
 from veltrix.domain.money.pricing import AppliedCode
 from veltrix.domain.money.refunds import Course, cap_refund_deadlines, current_refund_terms
 from veltrix.domain.money.transfer_calendar import offers_transfer, transfer_due_ms
@@ -38,6 +39,7 @@ from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.formats.formatting.formats import format_percent
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.markdown import markdown_to_html
+from veltrix.formats.formatting.refund_terms import deadline_before_entry
 from veltrix.formats.texts import texts
 from veltrix.pages.site.common.announcements import Announcement, public_announcements
 from veltrix.pages.site.common.draw_view import DrawView, awaits_draw, draw_view
@@ -285,21 +287,28 @@ def cancellation_policy_text(
         refund_steps = cap_refund_deadlines(
             current_refund_terms(spec, spec.planned_start_ms() - course.starts_ms), deadline_ms
         )
-    if deadline_ms is not None and now_ms >= deadline_ms:
+    delay_ms = longest_delay_ms(spec) if course is None and (deadline_ms or refund_steps) else 0
+
+    def describe(until_ms: int) -> str:
+        if delay_ms:  # each entry time has its own deadline
+            return deadline_before_entry(spec.planned_start_ms() - until_ms, language)
+        return fmt.deadline(until_ms, spec.time_zone)
+
+    if deadline_ms is not None and now_ms >= deadline_ms + delay_ms:
         return str(text["returning_over"])
     sentences = [
         text["policy_full" if step.percent == _FULL_PERCENT else "policy_part"].format(
             percent=format_percent(100 * step.percent, language),
-            deadline=fmt.deadline(step.until_ms, spec.time_zone),
+            deadline=describe(step.until_ms),
         )
         for step in refund_steps
-        if now_ms < step.until_ms
+        if now_ms < step.until_ms + delay_ms
     ]
     if refund_steps:
         return " ".join(sentences or [text["policy_none"]])
     if deadline_ms is None:
         return ""
-    return str(text["returning_until"].format(deadline=fmt.deadline(deadline_ms, spec.time_zone)))
+    return str(text["returning_until"].format(deadline=describe(deadline_ms)))
 
 
 def bank_transfer_is_late(spec: EventSpec, now_ms: int) -> bool:

@@ -41,10 +41,15 @@ def entry_fields(spec: EventSpec) -> dict[str, str]:
     return field_by_row
 
 
+def entry_slots(values: Mapping[str, str], spec: EventSpec) -> list[Slot]:
+    """Return all entry slots that were chosen."""
+    names = dict.fromkeys(entry_fields(spec).values())
+    return [slot for name in names if (slot := find_slot(spec, values.get(name)))]
+
+
 def entry_slot(values: Mapping[str, str], type_key: str, spec: EventSpec) -> Slot | None:
     """Return the entry slot that was chosen for a ticket type, if any."""
-    chosen = (find_slot(spec, values.get(name)) for name in entry_fields(spec).values())
-    return next((slot for slot in chosen if slot and type_key in slot.row.ticket_types), None)
+    return next((slot for slot in entry_slots(values, spec) if type_key in slot.ticket_types), None)
 
 
 def addon_slots(values: Mapping[str, str], ticket_index: int, spec: EventSpec) -> list[Slot]:

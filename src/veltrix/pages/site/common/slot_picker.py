@@ -8,7 +8,7 @@ the keys of the ticket types or add-ons that book the row's slots.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from typing import NamedTuple
 
@@ -64,12 +64,34 @@ class SlotPicker:
         self._text = texts(fmt.language, "pages")["slots"]
         self._time = cache(lambda at_ms: fmt.time(at_ms, self._spec.time_zone))
 
-    def entry_groups(self, type_keys: Collection[str], chosen: Collection[str]) -> list[SlotGroup]:
-        """The entry times for tickets of these types. Rows with the same heading are shown as one."""
+    def entry_groups(
+        self,
+        type_keys: Collection[str],
+        chosen: Collection[str],
+        price_by_type: Mapping[str, str] | None = None,
+    ) -> list[SlotGroup]:
+        """The entry times for tickets of these types. Rows with the same heading are shown as one.
+
+        If the prices differ, each time shows that of the first type in `price_by_type` that books it.
+        """
         fields = entry_fields(self._spec)
         groups = dict[tuple[str, str, str], list[SlotOption]]()
-        for slots in self._rows(type_keys):
-            options = [self._option(slot, chosen)._replace(value=slot.key) for slot in slots]
+        rows = list(self._rows(type_keys))
+        prices = {
+            slot.key: next(
+                (price for key, price in (price_by_type or {}).items() if key in slot.ticket_types), ""
+            )
+            for slots in rows
+            for slot in slots
+        }
+        prices_differ = len(set(prices.values()) - {""}) > 1
+        for slots in rows:
+            options = [
+                self._option(slot, chosen, price=prices[slot.key] if prices_differ else "")._replace(
+                    value=slot.key
+                )
+                for slot in slots
+            ]
             heading = fields[slots[0].row.key], options[0].name, self._day_and_place(slots[0])
             groups.setdefault(heading, []).extend(options)
         return [
@@ -131,7 +153,8 @@ class SlotPicker:
         for item in self._spec.programme:
             is_wanted = item.slots and any(key in type_keys for key in item.slots.ticket_types)
             slots = item_slots(self._spec, item) if is_wanted else ()
-            if on_sale := [slot for slot in slots if slot.is_on_sale(self._fmt.now_ms)]:
+            fitting = (slot for slot in slots if any(key in type_keys for key in slot.ticket_types))
+            if on_sale := [slot for slot in fitting if slot.is_on_sale(self._fmt.now_ms)]:
                 yield on_sale
 
     def _day_and_place(self, slot: Slot) -> str:
@@ -153,7 +176,7 @@ class SlotPicker:
             self._day_and_place(first_slot),
             self._format_duration(row.minutes) if shows_duration else "",
             group_size.format(least=row.min_people, most=row.capacity) if shows_group_size else "",
-            options[0].price,
+            options[0].price if spec.is_addon_row(row) else "",
             "" if has_room else self._text["full"],
         )
         title = self._text["entry_time"] if first_slot.title == spec.title else options[0].name

@@ -313,7 +313,12 @@ class Checkout:
     @cached_property
     def entry_groups(self) -> list[SlotGroup]:
         tickets = [ticket.key for ticket in self.page.on_sale]
-        return SlotPicker(self.view, self._fmt).entry_groups(tickets, set(self.values.values()))
+        prices = {
+            ticket.key: ticket.price
+            for ticket in self.page.on_sale
+            if ticket.admits and not self.page.is_locked(ticket)
+        }
+        return SlotPicker(self.view, self._fmt).entry_groups(tickets, set(self.values.values()), prices)
 
     @property
     def addon_sections(self) -> dict[str | None, list[TicketRow]]:
@@ -410,7 +415,7 @@ class Checkout:
     def _slot_limits(self, type_key: str) -> list[int]:
         """The most people that each entry time of the ticket type takes."""
         options = (option for group in self.entry_groups for option in group.options)
-        return [option.most for option in options if type_key in option.slot.row.ticket_types]
+        return [option.most for option in options if type_key in option.slot.ticket_types]
 
     def _prices(self, ticket_type: TicketTypeView, count: int) -> list[int]:
         """Return `TicketRow.prices` for up to `count` people.

@@ -15,7 +15,13 @@ from veltrix.domain.slots.timetable import Slot, clashing_slot, find_slot, is_on
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.slot_labels import slot_label
 from veltrix.formats.texts import texts
-from veltrix.pages.site.common.slot_fields import WAITLIST_SUFFIX, addon_slots, entry_fields, entry_slot
+from veltrix.pages.site.common.slot_fields import (
+    WAITLIST_SUFFIX,
+    addon_slots,
+    entry_fields,
+    entry_slot,
+    entry_slots,
+)
 from veltrix.ports.queries import EventView
 
 
@@ -31,6 +37,7 @@ class SlotSelection:
         self._view = view
         self._spec = view.event.spec
         self._values = values
+        self._tickets = tickets
         self._fmt = fmt
         self._text = texts(fmt.language, "pages")["slots"]
         self._people_by_slot = Counter[str]()  # how many people this order puts into each slot, by its key
@@ -73,7 +80,7 @@ class SlotSelection:
     def _check_entry_time(self, type_key: str) -> None:
         slot = entry_slot(self._values, type_key, self._spec)
         if slot is None or not slot.is_on_sale(self._fmt.now_ms):
-            self.entry_fault = self._text["choose_time"]
+            self.entry_fault = self._mismatch(type_key) or self._text["choose_time"]
             return
         field_name = entry_fields(self._spec)[slot.row.key]
         self.fields[field_name] = slot.key
@@ -85,6 +92,29 @@ class SlotSelection:
         if not self.waits:
             message = self._text["too_large" if exceeds_capacity else "too_few"]
             self.entry_fault = message.format(most=slot.capacity)
+
+    def _mismatch(self, type_key: str) -> str:
+        """Explain that a time was chosen for which this ticket type is not sold; empty if none was."""
+        language = self._fmt.language
+        for slot in entry_slots(self._values, self._spec):
+            is_for_other_tickets = type_key not in slot.row.ticket_types and any(
+                key in slot.ticket_types for key in self._tickets
+            )
+            if is_for_other_tickets or not slot.is_on_sale(self._fmt.now_ms):
+                continue
+            titles = {
+                ticket_type.key: ticket_type.title.best(language) for ticket_type in self._spec.ticket_types
+            }
+            time = self._fmt.time(slot.planned_start_ms, self._spec.time_zone)
+            fitting = dict.fromkeys(
+                titles[ticket_type.key]
+                for ticket_type in self._spec.ticket_types
+                if ticket_type.key in slot.ticket_types and not (ticket_type.hidden or ticket_type.withdrawn)
+            )
+            fault = str(self._text["other_ticket"].format(ticket=titles[type_key], time=time))
+            advice = self._text["fitting_tickets"].format(tickets=self._fmt.comma.join(fitting))
+            return f"{fault} {advice}" if fitting else fault
+        return ""
 
     def _check_addons(self, index: int, type_key: str, *, needs_addon_slot: bool) -> None:
         spec = self._spec

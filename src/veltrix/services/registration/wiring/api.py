@@ -92,6 +92,7 @@ from veltrix.features.registrations.reports import ReportOperations
 from veltrix.features.registrations.seat_changes import SeatChanges
 from veltrix.features.registrations.summaries import SummaryOperations
 from veltrix.features.reports.operations import SalesReportOperations
+from veltrix.features.series.closures import ClosureOperations
 from veltrix.features.series.exports import SeriesExportOperations
 from veltrix.features.series.operations import SeriesOperations
 from veltrix.features.series.presentations import SeriesPresentationOperations
@@ -207,6 +208,14 @@ def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
             series.updates,
             base.event_cache,
             features.rescheduling,
+            base.submitter.gateway,
+        ),
+        ClosureOperations(
+            base.ports.queries,
+            base.ports.clock,
+            features.jobs.runner,
+            base.stores.series,
+            series.updates,
             base.submitter.gateway,
         ),
         RebookingOperations(base.links, series.rebooking),

@@ -76,6 +76,7 @@ from veltrix.pages.console.people.person import PersonPages
 from veltrix.pages.console.people.personal_data import PersonalDataPages
 from veltrix.pages.console.people.ticket_discontinuation import TicketDiscontinuationPages
 from veltrix.pages.console.reports.page import SalesReportPages
+from veltrix.pages.console.series.closure_pages import ClosurePages
 from veltrix.pages.console.series.options import SeriesOptionPages
 from veltrix.pages.console.series.recurrence_pages import RecurrencePages
 from veltrix.pages.console.series.tabs import SeriesTabs
@@ -89,6 +90,7 @@ from veltrix.pages.console.setup.series_updates import LaterDatePages
 from veltrix.pages.console.setup.settings import SettingsPages
 from veltrix.pages.console.setup.share import SharePages
 from veltrix.pages.console.setup.translations import TranslationPages
+from veltrix.pages.console.tickets.entry_hours import EntryHourPages
 from veltrix.pages.console.tickets.hall_pages import HallPages
 from veltrix.pages.console.tickets.inactive_codes import InactiveCodePages
 from veltrix.pages.console.tickets.page import TicketPages
@@ -114,6 +116,7 @@ _PAGES: Final = (
     PostponePages,
     InactiveCodePages,
     LaterDatePages,
+    ClosurePages,
     OpeningPages,
     BlankFormPages,
     TranslationPages,
@@ -124,6 +127,7 @@ _PAGES: Final = (
     SharePages,
     DayPages,
     SlotPages,
+    EntryHourPages,
     HallPages,
     # running events
     AnswerFilePages,

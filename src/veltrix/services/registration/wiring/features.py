@@ -542,6 +542,7 @@ class Features:
                 base.stores.series,
                 self.repairs.unseen_consents.results,
             ),
+            self.door_access,
         )
 
     def job_kinds(self) -> list[JobKind[Any, Any]]:

@@ -6,6 +6,7 @@ mail, and one for each event. `TaskList` combines their results.
 
 from __future__ import annotations
 
+from veltrix.features.door.access import DoorAccess
 from veltrix.features.invoices.issuer import InvoiceDetailsOperations
 from veltrix.features.messaging.bounce_inboxes import BounceInboxes
 from veltrix.features.messaging.mail_backlog import MailBacklog
@@ -43,6 +44,7 @@ class TaskParts:
         inboxes: BounceInboxes,
         console: Console | None,
         changes: ChangeTaskFinder,
+        doors: DoorAccess,
     ) -> None:
         ports, stores = base.ports, base.stores
         self.restores = RestoreOperations(
@@ -66,6 +68,7 @@ class TaskParts:
             stores.answer_files,
             changes,
             ExpiryStore(ports, base.signer),
+            doors,
         )
         events = EventTaskFinder(
             ports,

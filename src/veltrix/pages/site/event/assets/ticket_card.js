@@ -5,11 +5,25 @@ const countOf = ({ field }) =>
   field.type === "number" ? Number(field.value) || 0 : Number(field.checked || field.type === "hidden");
 const sumOf = (some) => some.reduce((sum, row) => sum + countOf(row) * row.admits, 0);
 
+const slotOf = ({ key }) => form.querySelector(`[data-types~="${key}"] :checked`);
+const isSoldAt = ({ key }, slot) => slot?.dataset.only?.split(" ").includes(key) ?? true;
+
+// If the chosen time needs another kind of ticket, and only one kind fits, the choice moves to that kind.
+function followSlot(slot) {
+  const ofSlot = tickets.filter((row) => slotOf(row) === slot);
+  const fitting = ofSlot.filter((row) => isSoldAt(row, slot));
+  const count = sumOf(ofSlot.filter((row) => !isSoldAt(row, slot)));
+  if (fitting.length !== 1 || !(count || slot.dataset.only && !sumOf(tickets))) return;
+  const [row] = fitting;
+  if (row.field.type === "number") row.field.value = countOf(row) + Math.ceil((count || 1) / row.admits);
+  else row.field.checked = true;
+}
+
 // How many tickets of a row fit into the chosen entry time, beside the other tickets.
 function roomInSlot(row) {
-  const slotOf = ({ key }) => form.querySelector(`[data-types~="${key}"] :checked`);
   const slot = slotOf(row);
-  const others = tickets.filter((other) => other !== row && slotOf(other) === slot);
+  if (!isSoldAt(row, slot)) return 0;
+  const others = tickets.filter((other) => other !== row && slotOf(other) === slot && isSoldAt(other, slot));
   return slot ? Math.floor((slot.dataset.most - sumOf(others)) / row.admits) : Infinity;
 }
 
@@ -46,7 +60,12 @@ function update(changed) {
 
 form.addEventListener("input", ({ target }) => {
   const changed = rows.find(({ field }) => field === target);
-  if (target.dataset.most) update();
+  if (target.dataset.most) {
+    followSlot(target);
+    tickets.filter((row) => row.field.type === "number" && !isSoldAt(row, slotOf(row)))
+      .forEach(({ field }) => field.value = 0);
+    update();
+  }
   if (!changed) return;
   // Each ticket has one add-on of a group, so the others give way.
   const rivals = rows.filter(({ group }) => group && group === changed.group);
