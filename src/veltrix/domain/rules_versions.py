@@ -263,6 +263,10 @@ class Fix(Enum):
     STAFF_GIVE_IDLE_SEATS = 16, "free seats that staff give out while the waitlist is paused"
     LOWERED_PRICES = 16, "lowered prices for tickets that have waited"
     DEADLINES_FROM_ENTRY = 16, "refund deadlines that count from each ticket's entry slot"
+    TICKET_IS_HOLDERS = 16, "transferred tickets that the giver cannot take back"
+    MONEY_STAYS_WITH_PAYER = 16, "donations and chargebacks that stay with the payer after a transfer"
+    RETURNS_AFTER_TRANSFER = 16, "returns of groups in which a seat was transferred"
+    WAIVER_LOWERS_DONATIONS = 16, "waivers that lower donations first"
     LATE_WITHDRAWALS = 16, "withdrawing a consent after its event was cancelled"
 
     def __init__(self, since: int, summary: str) -> None:

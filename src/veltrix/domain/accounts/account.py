@@ -17,7 +17,7 @@ log would give different bytes. Add a field to `Account` instead, which omits de
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Container
+from collections.abc import Container, Iterable
 from enum import StrEnum
 from typing import Final
 
@@ -256,6 +256,17 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
 
     def due_minor(self) -> int:
         return self.total_minor() - self.funds_minor(Pot.PRICE, Pot.FEE)
+
+    def others_chargeback_minor(self) -> int:
+        """Return what previous holders owe again after chargebacks. The holder is not asked to pay it."""
+
+        def of_others_minor(rows: Iterable[TicketCharge | Funds]) -> int:
+            # Money that has just arrived is still unassigned, and will pay its payer's debt.
+            pots = Pot.PRICE, Pot.UNASSIGNED
+            return sum(row.amount_minor for row in rows if row.order != self.order and row.pot in pots)
+
+        charged_back_minor = of_others_minor(part for dispute in self.disputes for part in dispute.parts)
+        return max(0, min(charged_back_minor, of_others_minor(self.charges) - of_others_minor(self.funds)))
 
     def spendable_minor(self) -> int:
         """Return the money that can pay for the registration's prices and fees.

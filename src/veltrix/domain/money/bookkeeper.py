@@ -173,6 +173,17 @@ class Bookkeeper:
             Position(payment.id, Pot.UNASSIGNED, ticket_number=0, order=known.payer), payment.arrived_minor
         )
 
+    def pay_holders_prices(self, payment: ReceivedPayment) -> None:
+        """Spend a payment that has just arrived on the current holder's prices, before anybody else's."""
+        arrived = Position(payment.id, Pot.UNASSIGNED, ticket_number=0, order=self.order)
+        unpaid = [
+            (claim, charged_minor - self.paid_minor(claim))
+            for claim, charged_minor in self.charges.items()
+            if (claim.order, claim.pot) == (self.order, Pot.PRICE)
+        ]
+        for claim, part_minor in take_in_order(self.funds.get(arrived, 0), unpaid):
+            self.move(arrived, arrived._replace(pot=Pot.PRICE, ticket_number=claim.ticket_number), part_minor)
+
     def refundable(self, preferred: Collection[str] = ()) -> list[Position]:
         """Return the refundable positions in the order in which a refund uses them.
 

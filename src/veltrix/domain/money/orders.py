@@ -96,7 +96,7 @@ def transferred_registration_ids(registration: Registration) -> list[str]:
     return [
         received_id(registration.id, ticket.number)
         for ticket in registration.items
-        if ticket.passed_on is True and not ticket.active and ticket.addon is UNSET
+        if ticket.began_registration
     ]
 
 

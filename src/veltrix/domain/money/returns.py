@@ -79,13 +79,18 @@ def judge_return(
     if ends_last_ticket and order.status not in SEATED and rules >= Fix.DONATION_IS_NO_TICKET.since:
         items = order.active_tickets()  # a donation does not wait for seats or approval on its own
     refusal = _refusal(spec, order, items, now_ms, by, rules)
+    # After a transfer, nobody can return a private slot's whole group. That must not void a promised refund.
+    overrides_private_slot = (
+        rules >= Fix.RETURNS_AFTER_TRANSFER.since
+        and any(item.is_transferred for item in order.tickets())
+        and has_full_refund_offer(spec, order, now_ms)
+    )
     if by is ReturnedBy.CONTACT:
-        numbers_of_others = _transferred_items(order) | donations_of_others(order, rules)
-        items = [item for item in items if item.number not in numbers_of_others]
-        transferred = [named.number for named in named_tickets if named.number in numbers_of_others]
-        if transferred:
-            refusal = refusal or (Refusal.UNKNOWN_TICKET, f"ticket {transferred[0]} was passed on")
-    if by in (ReturnedBy.CONTACT, ReturnedBy.ATTENDEE):
+        others = _transferred_items(order, items, rules, overrides_private_slot=overrides_private_slot)
+        others |= donations_of_others(order, rules)
+        items = [item for item in items if item.number not in others]
+        refusal = refusal or _holder_refusal(order, named_tickets, items, rules)
+    if by in (ReturnedBy.CONTACT, ReturnedBy.ATTENDEE) and not overrides_private_slot:
         detail = too_small_rest(spec, order, items)
         if detail:
             refusal = refusal or (Refusal.ORGANIZER_MUST_CHANGE, detail)
@@ -131,6 +136,19 @@ def _refusal(
     return None
 
 
+def _holder_refusal(
+    order: Registration, named_tickets: Sequence[Ticket], own_items: Sequence[Ticket], rules: int
+) -> tuple[Refusal, str] | None:
+    """Refuse the contact's return if it names what belongs to others, or finds nothing else to end."""
+    for named in named_tickets:
+        if named not in own_items:
+            return Refusal.UNKNOWN_TICKET, f"ticket {named.number} was passed on"
+    ends_something = any(item in own_items for item in order.tickets() or order.donations())
+    if not (named_tickets or ends_something) and rules >= Fix.RETURNS_AFTER_TRANSFER.since:
+        return Refusal.ORGANIZER_MUST_CHANGE, "all that is left of the order belongs to other people"
+    return None
+
+
 def _unpromised(
     spec: EventSpec, order: Registration, ticket: Ticket | None, by: ReturnedBy, rules: int
 ) -> set[int]:
@@ -167,10 +185,21 @@ def used_items(order: Registration, rules: int = NEWEST_RULES) -> set[int]:
     return numbers | {item.number for item in order.items if item.addon and item.addon.ticket in numbers}
 
 
-def full_refund_for(spec: EventSpec, order: Registration, now_ms: int) -> FullRefund | None:
-    """Return the full refund offered after the event moved, if it applies and a ticket is still unused."""
-    unused = {item.number for item in order.tickets() or order.donations()} - used_items(order)
-    return spec.full_refund if unused and has_full_refund_offer(spec, order, now_ms) else None
+def full_refund_for(
+    spec: EventSpec, order: Registration, now_ms: int, ticket_number: int | None = None
+) -> FullRefund | None:
+    """Return the full refund offered after the event moved, if the reader has an unused ticket to return.
+
+    The reader is the contact, or the attendee with `ticket_number`, who cannot return a group ticket.
+    """
+    if not has_full_refund_offer(spec, order, now_ms):
+        return None
+    if ticket_number is None:
+        numbers = {item.number for item in order.tickets()} or own_donations(order)
+        numbers -= _transferred_items(order, order.tickets(), NEWEST_RULES, overrides_private_slot=True)
+    else:
+        numbers = {ticket_number} if len(order.group_of(order.item(ticket_number))) == 1 else set()
+    return spec.full_refund if numbers - used_items(order) else None
 
 
 def spared_donations(order: Registration, rules: int = NEWEST_RULES) -> set[int]:
@@ -211,11 +240,29 @@ def donations_of_others(order: Registration, rules: int = NEWEST_RULES) -> set[i
     return {part.ticket_number for part in donated_funds(order, rules) if part.payment not in own_payments}
 
 
-def _transferred_items(order: Registration) -> set[int]:
-    """Return the numbers of transferred tickets still in this order, with their groups and add-ons."""
-    return {
-        item.number
-        for ticket in order.tickets_and_donations()
-        if ticket.person is not UNSET and ticket.is_transferred
-        for item in order.returned_with(ticket)
-    }
+def own_donations(order: Registration) -> set[int]:
+    """Return the numbers of the present contact's active donations."""
+    return {item.number for item in order.donations()} - donations_of_others(order)
+
+
+def _transferred_items(
+    order: Registration, returned: Sequence[Ticket], rules: int, *, overrides_private_slot: bool
+) -> set[int]:
+    """Return the numbers of the items that transfers have put out of the contact's reach.
+
+    A group ticket has one price, so its transferred seats end if the contact has `returned` the group.
+    """
+    numbers = set[int]()
+    for ticket in order.tickets_and_donations():
+        if ticket.person is UNSET or not ticket.is_transferred:
+            continue
+        ends_with_group = (
+            rules >= Fix.RETURNS_AFTER_TRANSFER.since
+            and len(order.group_of(ticket)) > 1
+            and (overrides_private_slot or not ticket.smallest_group)
+        )
+        if not ends_with_group:
+            numbers.update(item.number for item in order.returned_with(ticket))
+        elif ticket not in returned:
+            numbers.update(item.number for item in order.with_addons(ticket.number))
+    return numbers

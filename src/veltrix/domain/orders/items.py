@@ -145,6 +145,8 @@ class Ticket(Struct):
     """The keys of the days that it still has, if the organizer ended it early (since rules 16)."""
     entry_delay: EntryDelay | UnsetType = UNSET
     """Set for a ticket that got its entry slot under rules 16 or later."""
+    passed_with: int | UnsetType = UNSET
+    """If several tickets were transferred to one new registration, the number of the first of them."""
 
     @property
     def admits(self) -> bool:
@@ -209,6 +211,11 @@ class Ticket(Struct):
         return (
             self.payload is not None and (self.person is UNSET or self.holder > 1) and self.claimed is UNSET
         )
+
+    @property
+    def began_registration(self) -> bool:
+        """Whether a transfer has created a registration whose id derives from this ticket's number."""
+        return self.passed_on is True and self.addon is UNSET and self.passed_with is UNSET
 
     @property
     def has_place(self) -> bool:

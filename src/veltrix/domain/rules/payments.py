@@ -36,6 +36,7 @@ from veltrix.domain.money.bookkeeper import Bookkeeper
 from veltrix.domain.money.course_fees import reopen_unpaid_fees
 from veltrix.domain.money.orders import payment_id
 from veltrix.domain.money.payment_reference import payer_named_in
+from veltrix.domain.money.returns import own_donations
 from veltrix.domain.money.vat import with_corrected_rates, with_rates
 from veltrix.domain.orders.registration import Payment, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal, StepResult
@@ -157,6 +158,9 @@ def _credit(
     books = bookkeeper_of(after)
     if share.arrived_minor:
         books.receive(share)
+        is_holders = share.payer == books.order
+        if is_holders and after.others_chargeback_minor() and context.has(Fix.MONEY_STAYS_WITH_PAYER):
+            books.pay_holders_prices(share)
     # The payment was made with a provider's test key, which is distinct from test mode.
     if body.test:
         books.test_payments += (share.id,)
@@ -167,7 +171,7 @@ def _credit(
     if context.event.status is not EventStatus.CANCELLED:
         # The organizer's waiver of the unpaid rest does not extend to transferred tickets.
         if body.accept_less and after.id == body.registration:
-            waive_shortfall(after)
+            _waive_rest(context, after)
         settlement = settle_payment(context, after, share.arrived_minor, person)
     # A course is several dates sold together. An offline payment may have been made before the course was
     # cancelled, so the cancellation fee must be decided again.
@@ -177,6 +181,10 @@ def _credit(
     settle(context.event, after)
     review_overdue_hold(context, after)
     return settlement
+
+
+def _waive_rest(context: Context, after: Registration) -> None:
+    waive_shortfall(after, own_donations(after) if context.has(Fix.WAIVER_LOWERS_DONATIONS) else ())
 
 
 def _forward(
@@ -232,7 +240,7 @@ def reverse_payment(context: Context, body: ReversePayment) -> StepResult:
     _forget_unused_payments(books)
     if body.accept_less and context.event.status is not EventStatus.CANCELLED:
         after.account = books.account()
-        waive_shortfall(after)
+        _waive_rest(context, after)
     settle(context.event, after, books)
     review_overdue_hold(context, after)
     # If another mail has `announced` the reversal, `DATE_CHANGED` suppresses the usual one.

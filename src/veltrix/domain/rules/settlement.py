@@ -12,6 +12,7 @@ The balance, `spendable_minor()`, is the received money that may pay for prices 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Container
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -89,10 +90,11 @@ def total_without_held_addons_minor(registration: Registration) -> int:
     return price_minor + registration.kept_minor()
 
 
-def waive_shortfall(after: Registration) -> None:
+def waive_shortfall(after: Registration, donations: Container[int] = ()) -> None:
     """Lower the prices until the balance covers the total, because the organizer accepts a short payment.
 
-    The last ticket is reduced first: if €35 were paid for two €20 tickets, the second then costs €15.
+    The `donations` are reduced first, even if money was allocated to them, and then the last ticket: if €35
+    were paid for two €20 tickets, the second then costs €15.
     """
     if after.status not in SEATED and after.status is not RegistrationStatus.EXPIRED:
         return
@@ -106,10 +108,13 @@ def waive_shortfall(after: Registration) -> None:
     shortfall_minor = (
         sum(ticket.price_minor for ticket in tickets) + after.kept_minor() - after.spendable_minor()
     )
+    donated = [(ticket.number, ticket.price_minor) for ticket in tickets if ticket.number in donations]
     unpaid = [
-        (ticket.number, max(0, ticket.price_minor - paid_by_ticket[ticket.number])) for ticket in tickets
+        (ticket.number, max(0, ticket.price_minor - paid_by_ticket[ticket.number]))
+        for ticket in tickets
+        if ticket.number not in donations
     ]
-    waived = dict(take_in_order(shortfall_minor, unpaid))
+    waived = dict(take_in_order(shortfall_minor, [*donated, *unpaid]))
     after.set_tickets(
         tuple(
             replace(ticket, price_minor=ticket.price_minor - waived.get(ticket.number, 0))
@@ -178,6 +183,8 @@ def grant_paid_addons(context: Context, after: Registration, free: dict[str, int
     tickets = list(after.items)
     if after.payment is not UNSET:
         spare_minor = after.spendable_minor() - total_without_held_addons_minor(after)
+        if context.has(Fix.MONEY_STAYS_WITH_PAYER):
+            spare_minor += after.others_chargeback_minor()
         for index, ticket in enumerate(tickets):
             if ticket.addon is UNSET or ticket.price_minor > spare_minor:
                 continue

@@ -39,12 +39,7 @@ def transfer_recipients(
     if depth >= limits.PASSED_ON_FOLLOWED:
         return
     for ticket in origin.items:
-        if (
-            ticket.passed_on is True
-            and not ticket.active
-            and ticket.addon is UNSET
-            and ticket.number not in excluded
-        ):
+        if ticket.began_registration and ticket.number not in excluded:
             recipient_id = received_id(origin.id, ticket.number)
             recipient = event.registrations.get(recipient_id)
             yield recipient_id, recipient

@@ -5,12 +5,13 @@ counter, the holder version (`holder`), which each transfer or correction increm
 her charges, payments and invoices. Bo gets a new order for whatever he pays later.
 
 The `Transfer` command names the recipient by `person` (a keyed hash of the address) and an encrypted
-`payload`. Without a `ticket_number`, it transfers all tickets.
+`payload`. Without a `ticket_number`, it transfers all tickets. A donation always stays with its donor.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from msgspec import UNSET
@@ -25,7 +26,9 @@ from veltrix.domain.money.allocation import bookkeeper_of, settle
 from veltrix.domain.money.bookkeeper import Bookkeeper
 from veltrix.domain.money.orders import order_of, order_of_holder
 from veltrix.domain.money.refunds import bought_ms
+from veltrix.domain.money.returns import donated_funds, own_donations
 from veltrix.domain.orders.holder_versions import next_holder
+from veltrix.domain.orders.items import leading_numbers
 from veltrix.domain.orders.registration import (
     SEATED,
     UNDECIDED,
@@ -84,19 +87,9 @@ def transfer(context: Context, body: Transfer) -> StepResult:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer transfers tickets of this event")
     if registration.status is RegistrationStatus.ENTERED:
         return refused(Refusal.NOT_CONFIRMED, "an entry cannot change hands before it is drawn")
-    tickets = registration.tickets_and_donations()
-    if body.ticket_number is not None:
-        tickets = [
-            ticket
-            for ticket in tickets
-            if ticket.number == body.ticket_number and link_covers(context, ticket)
-        ]
-    elif context.envelope.ticket_number is not None:  # the request came through a single ticket's link
-        return refused(Refusal.UNKNOWN_TICKET, "a ticket's link passes on only that ticket; name its seat")
-    if not tickets:
-        return refused(Refusal.UNKNOWN_TICKET, f"the registration has no ticket {body.ticket_number}")
-    if any(ticket.checked_in_ms is not None for ticket in tickets):
-        return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot change hands")
+    tickets = _requested_tickets(context, body, registration)
+    if isinstance(tickets, StepResult):
+        return tickets
     to_another_person = body.person != registration.person
     if body.ticket_number is not None:
         leaves_registration = to_another_person and splits_off(registration, body.ticket_number)
@@ -108,9 +101,47 @@ def transfer(context: Context, body: Transfer) -> StepResult:
         return refusal
     if registration.account is not UNSET and len(registration.account.buyers) >= limits.FORMER_HOLDERS_MAX:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, f"it was transferred {limits.FORMER_HOLDERS_MAX} times")
-    if body.ticket_number is None:
+    # A donor keeps the registration, unless it has a waitlist position or guests, whose codes must last.
+    keeps_registration = (
+        to_another_person
+        and _staying_donations(context, registration)
+        and registration.status in SEATED
+        and not registration.guests()
+    )
+    if body.ticket_number is None and not keeps_registration:
         return _change_contact(context, body, registration)
-    return _split_off(context, body, registration, tickets[0])
+    return _split_off(context, replace(body, ticket_number=tickets[0].number), registration, tickets)
+
+
+def _requested_tickets(
+    context: Context, body: Transfer, registration: Registration
+) -> list[Ticket] | StepResult:
+    """Return the tickets that the command transfers, or refuse it."""
+    has_ticket_link = context.envelope.ticket_number is not None
+    if has_ticket_link and body.ticket_number is None:
+        return refused(Refusal.UNKNOWN_TICKET, "a ticket's link passes on only that ticket; name its seat")
+    tickets = [
+        ticket
+        for ticket in registration.tickets_and_donations()
+        if body.ticket_number in (None, ticket.number) and link_covers(context, ticket)
+    ]
+    if not tickets:
+        return refused(Refusal.UNKNOWN_TICKET, f"the registration has no ticket {body.ticket_number}")
+    if context.has(Fix.MONEY_STAYS_WITH_PAYER):
+        tickets = [ticket for ticket in tickets if not ticket.donation]
+        if not tickets:
+            return refused(Refusal.UNKNOWN_TICKET, "a donation stays with its donor")
+    is_named_by_contact = context.by_registrant and not has_ticket_link and body.ticket_number is not None
+    if is_named_by_contact and tickets[0].is_transferred and context.has(Fix.TICKET_IS_HOLDERS):
+        return refused(Refusal.UNKNOWN_TICKET, f"ticket {body.ticket_number} was passed on")
+    if any(ticket.checked_in_ms is not None for ticket in tickets):
+        return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot change hands")
+    return tickets
+
+
+def _staying_donations(context: Context, registration: Registration) -> set[int]:
+    """Return the numbers of the donations that must not pass to a new contact."""
+    return own_donations(registration) if context.has(Fix.MONEY_STAYS_WITH_PAYER) else set()
 
 
 def splits_off(registration: Registration, number: int) -> bool:
@@ -178,6 +209,8 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
     if body.person == registration.person:
         return accepted(_transfer_fact(context, body, registration, after))
     after.memberships = UNSET  # the new holder has proven nothing
+    if donations := _staying_donations(context, registration):
+        _end_donations(context, after, donations)
     # Mark the tickets that were cancelled earlier, which the new holder must not see.
     after.items = tuple(
         ticket if ticket.active else replace(ticket, ended_before_transfer=True) for ticket in after.items
@@ -193,25 +226,67 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
         )
         books.order = new_order
         settle(context.event, after, books)
-    return accepted(_transfer_fact(context, body, registration, after))
+    confirmation = confirm_if_paid(context, after) if donations else []
+    return accepted(_transfer_fact(context, body, registration, after), *confirmation)
 
 
-def _split_off(context: Context, body: Transfer, registration: Registration, ticket: Ticket) -> StepResult:
-    """Move a ticket and its add-ons, with their prices and money, to a new registration.
+def _end_donations(context: Context, after: Registration, numbers: set[int]) -> None:
+    """End these donations before their registration changes hands. What was paid stays donated."""
+    paid = Counter[int]()
+    for part in donated_funds(after):
+        paid[part.ticket_number] += part.amount_minor
+    after.items = tuple(
+        replace(item, active=False, kept_minor=paid[item.number]) if item.number in numbers else item
+        for item in after.items
+    )
+    settle(context.event, after)
+
+
+def _split_off(
+    context: Context, body: Transfer, registration: Registration, given: Sequence[Ticket]
+) -> StepResult:
+    """Move the `given` tickets and their add-ons, with their prices and money, to one new registration.
 
     `received` is that new registration, and `remaining` the next version of the old one.
     """
-    tickets = [ticket, *active_addons(registration, ticket.number)]
+    first = given[0]
+    addon_numbers = {addon.number for ticket in given for addon in active_addons(registration, ticket.number)}
+    tickets = [item for item in registration.items if item in given or item.number in addon_numbers]
     new_numbers = {
         ticket.number: number for number, ticket in enumerate(tickets, context.event_state.next_ticket_number)
     }
     remaining = next_version(context, registration)
+    passed_with = dict.fromkeys(new_numbers.keys() - {first.number}, first.number) if given[1:] else {}
     remaining.set_tickets(
         tuple(
-            replace(ticket, active=False, passed_on=True) if ticket.number in new_numbers else ticket
-            for ticket in registration.items
+            replace(item, active=False, passed_on=True, passed_with=passed_with.get(item.number, UNSET))
+            if item.number in new_numbers
+            else item
+            for item in registration.items
         )
     )
+    received = _received_registration(context, body, registration, first)
+    received.set_tickets(tuple(_received_ticket(item, new_numbers) for item in tickets))
+    if not remaining.tickets_and_donations():
+        remaining.status, remaining.hold_deadline_ms = RegistrationStatus.CANCELLED, None
+    split_passes(context.event.spec, remaining, received)
+    _split_money(context, body, remaining, received, tickets)
+    if is_paid_hold(received):
+        received.status = RegistrationStatus.CONFIRMED
+    elif received.status is RegistrationStatus.HELD:
+        received.hold_number, received.hold_deadline_ms = 1, registration.hold_deadline_ms
+    fact = _transfer_fact(context, body, registration, remaining)
+    if len(leading := leading_numbers(given)) > 1:
+        fact.together = tuple(leading)
+    return accepted(
+        fact, context.fact(FactKind.REGISTRATION_RECEIVED, received), *confirm_if_paid(context, remaining)
+    )
+
+
+def _received_registration(
+    context: Context, body: Transfer, registration: Registration, ticket: Ticket
+) -> Registration:
+    """Return the recipient's registration, still without tickets and money."""
     received = Registration(
         id=received_id(registration.id, ticket.number),
         event=registration.event,
@@ -233,32 +308,16 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
     received.holder, received.holder_skips = next_holder(
         holder=0, skips=UNSET, floor=context.event_state.counters.holder_floor
     )
-    received.set_tickets(
-        tuple(
-            _received_ticket(item, new_numbers[item.number], new_numbers[ticket.number]) for item in tickets
-        )
-    )
-    if not remaining.tickets_and_donations():
-        remaining.status, remaining.hold_deadline_ms = RegistrationStatus.CANCELLED, None
-    split_passes(context.event.spec, remaining, received)
-    _split_money(context, body, remaining, received, tickets)
-    if is_paid_hold(received):
-        received.status = RegistrationStatus.CONFIRMED
-    elif received.status is RegistrationStatus.HELD:
-        received.hold_number, received.hold_deadline_ms = 1, registration.hold_deadline_ms
-    return accepted(
-        _transfer_fact(context, body, registration, remaining),
-        context.fact(FactKind.REGISTRATION_RECEIVED, received),
-        *confirm_if_paid(context, remaining),
-    )
+    return received
 
 
-def _received_ticket(ticket: Ticket, new_number: int, parent_number: int) -> Ticket:
+def _received_ticket(ticket: Ticket, new_numbers: Mapping[int, int]) -> Ticket:
     """Copy a ticket or add-on for the new registration, without its previous holder's data and fees."""
-    addon = UNSET if ticket.addon is UNSET else replace(ticket.addon, ticket=parent_number)
+    addon = UNSET if ticket.addon is UNSET else replace(ticket.addon, ticket=new_numbers[ticket.addon.ticket])
     return replace(
         ticket,
-        number=new_number,
+        number=new_numbers[ticket.number],
+        part_of=ticket.part_of and new_numbers[ticket.part_of],
         holder=1,
         holder_skips=UNSET,
         renewed=UNSET,

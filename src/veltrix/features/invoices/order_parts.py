@@ -157,14 +157,18 @@ class OrderFinder:
 
 
 def _transfers(registration: Registration) -> Iterator[tuple[str, list[Ticket]]]:
-    """Yield the id of each registration created by a transfer, with the ticket and its add-ons."""
+    """Yield the id of each registration created by a transfer, with its tickets and add-ons."""
     transferred = [
         ticket for ticket in registration.priced_units(with_ended=True) if ticket.passed_on is True
     ]
     for ticket in transferred:
-        if ticket.addon is UNSET:
-            addons = [item for item in transferred if item.addon and item.addon.ticket == ticket.number]
-            yield received_id(registration.id, ticket.number), [ticket, *addons]
+        if ticket.began_registration:
+            others = [
+                item
+                for item in transferred
+                if ticket.number in (item.passed_with, item.addon and item.addon.ticket)
+            ]
+            yield received_id(registration.id, ticket.number), [ticket, *others]
 
 
 def _map_ticket_numbers(tickets: Sequence[Ticket], origins: Sequence[Ticket]) -> dict[int, int]:

@@ -163,10 +163,12 @@ class TransferOfferOperations:
         ticket = transferable_ticket(registration, number)
         if access.ticket_number not in (None, number):  # the caller's link is for another single ticket
             raise Problem(Refusal.UNKNOWN_TICKET.value)
-        # The expiry is in hours since the epoch, rounded up.
-        expires_h = self._clock.now_ms() // _HOUR_MS + self.valid_days(access) * 24 + 1
         # The link to the whole registration belongs to the contact, the person who registered.
         by_contact = access.link is not None and access.ticket_number is None
+        if by_contact and ticket.is_transferred:
+            raise Problem(Refusal.UNKNOWN_TICKET.value)
+        # The expiry is in hours since the epoch, rounded up.
+        expires_h = self._clock.now_ms() // _HOUR_MS + self.valid_days(access) * 24 + 1
         token = self._links.signer.offer(
             registration.id, number, (registration.holder, ticket.holder), expires_h, by_contact=by_contact
         )
@@ -305,14 +307,17 @@ class TransferOfferOperations:
             raise Problem("offer_over")
         if not allow_accepted and (not ticket.active or registration.status not in ACTIVE):
             raise Problem("offer_over")
+        # A transferred ticket is out of the contact's reach, so the offer needs the rights of its holder.
+        as_holder = ticket.is_transferred and not offer.by_contact
         link = self._links.signer.link(registration.id, registration.holder)
         cached_event = await self._event_cache.find(registration.event)
         location = f"/v1/offers/{token}"
         return RegistrationAccess(
             registration,
             cached_event,
-            registration.holder,
+            ticket.holder if as_holder else registration.holder,
             link,
+            ticket.number if as_holder else None,
             location=location,
             as_contact=offer.by_contact,
         ), ticket
@@ -320,9 +325,7 @@ class TransferOfferOperations:
 
 def transferable_ticket(registration: Registration, number: int) -> Ticket:
     """Return the ticket with this number. Raises `Problem` if it is unknown or checked in."""
-    ticket = next(
-        (ticket for ticket in registration.tickets_and_donations() if ticket.number == number), None
-    )
+    ticket = next((ticket for ticket in registration.tickets() if ticket.number == number), None)
     if ticket is None:
         raise Problem(Refusal.UNKNOWN_TICKET.value)
     if ticket.checked_in_ms is not None:

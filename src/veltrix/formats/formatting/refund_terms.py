@@ -49,7 +49,7 @@ def refund_terms_for(
     regular refund deadlines that end after it.
     """
     fmt = Formatter(language, now_ms, read_later=True)
-    offer = full_refund_for(spec, registration, now_ms)
+    offer = full_refund_for(spec, registration, now_ms, ticket)
     regular_text = regular_terms(spec, registration, fmt, ticket, after_ms=offer.until_ms if offer else 0)
     if offer is None:
         return regular_text

@@ -85,4 +85,5 @@ class CheckoutValidity:
         event = (await self._event_cache.latest(registration.event)).event
         if event.status is EventStatus.CANCELLED:
             return False
-        return statement_of(event, registration).due_minor == checkout.amount_minor
+        due_minor = statement_of(event, registration).due_minor
+        return checkout.amount_minor in (due_minor, due_minor - registration.others_chargeback_minor())

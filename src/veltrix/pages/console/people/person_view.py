@@ -147,7 +147,7 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
         if order.event.series and not registration.pass_state:
             yield Action(words["change_date"], order.dialog("date"), icon="calendar")
         # An order that has only entered the draw has no tickets to transfer yet.
-        if registration.status != "entered":
+        if registration.status != "entered" and any(ticket.admits for ticket in order.tickets):
             yield Action(words["transfer"], order.dialog("transfer"), icon="arrow")
     elif may_write and order.view.contact:
         yield Action(words["address"], order.dialog("address"), icon="edit")

@@ -612,6 +612,7 @@ class RegistrationViewBuilder:
             may_pass_on=is_changeable
             and ticket.admits
             and ticket.checked_in_ms is None
+            and not is_code_hidden
             and may_transfer(event.spec, registration, ticket.number),
             addons=[self._addon_view(addon) for addon in sorted_by_slot(event.spec, addons)]
             if ticket.active

@@ -444,7 +444,7 @@ def _with_changed_items(variant: Variant, fact: Fact, order: Registration) -> Va
     if variant.kind is NoticeKind.MONEY_KEPT:
         # A kept fee moves to the pot `FEE`, whereas a kept donation moves to `PRICE`.
         return variant._replace(keeps_donation={entry.to_pot for entry in fact.entries} == {Pot.PRICE})
-    if variant.kind is NoticeKind.TICKET_CANCELLED and variant.is_donation:
+    if variant.kind in (NoticeKind.TICKET_CANCELLED, NoticeKind.TICKET_HANDED_OVER) and variant.is_donation:
         has_lost_ticket = any(map(fact.is_about, order.tickets(with_ended=True)))
         variant = variant._replace(has_lost_last_ticket=has_lost_ticket)
     return variant._replace(changes_several=True) if fact.together else variant
