@@ -230,6 +230,10 @@ async def transfer(player: Player, choose: Chooser):
     skip_unless(actor.person is None or "card" not in actor.registration.data or choose.one_in(5))
     transfer_kind = choose(["all tickets", "one seat", "an offer"])
     ticket = _choose_item(choose, actor.registration.tickets) if transfer_kind != "all tickets" else None
+    return await pass_on(player, choose, actor, transfer_kind, ticket)
+
+
+async def pass_on(player: Player, choose: Chooser, actor: Actor, transfer_kind: str, ticket: Json | None):
     name = choose(player.world.unused_names())
     registration, purchase = actor.registration, actor.purchase
     before = money_position(player.snapshot, purchase)
@@ -261,13 +265,21 @@ async def transfer(player: Player, choose: Chooser):
     snapshot = await player.refresh_snapshot()
     violations = list(position_is_unchanged("passing on", before, money_position(snapshot, purchase)))
     is_charged = any(row["registration"] == registration.id for row in snapshot.journal)
-    if transfer_kind == "all tickets" and response.ok and is_charged:
+    has_new_contact = snapshot.registration(registration.id).holder is new_holder  # a donor keeps the order
+    if transfer_kind == "all tickets" and response.ok and is_charged and has_new_contact:
         await player.open_links()
         working_links = {
             former.ref for former in player.former_holders if former.person is registration.holder
         }
         if not working_links - links_before:
             violations.append(Violation(Law.NEUTRAL, "the buyer gets no link to their order", ""))
+    if any(
+        item.get("donation")
+        for entry in snapshot.registrations
+        if entry.holder is new_holder
+        for item in entry.active_items
+    ):
+        violations.append(Violation(Law.DONATIONS, "a donation follows a transfer", str(new_holder)))
     if was_paid and (
         due := sum(
             entry.payable for entry in snapshot.registrations_of(purchase) if entry.holder is new_holder

@@ -15,7 +15,14 @@ from typing import Any
 import httpx
 import lxml.html
 
-from tests.support.money_stories import admission_steps, gala_steps, money_steps, ticket_steps, venue_steps
+from tests.support.money_stories import (
+    admission_steps,
+    gala_steps,
+    money_steps,
+    provider_steps,
+    ticket_steps,
+    venue_steps,
+)
 from tests.support.money_stories.player import Player, Setup
 from tests.support.money_stories.snapshot import Json
 from tests.support.money_stories.steps import Action, Chooser
@@ -33,7 +40,8 @@ _STEPS = (
     *(admission_steps.await_draw, admission_steps.add_capacity, admission_steps.release_overdue),
     *(venue_steps.change_seat, venue_steps.change_entry_time, venue_steps.book_tour),
     *(venue_steps.order_with_limited_code, ticket_steps.change_ticket, money_steps.decide),
-    *(money_steps.refund_percent, money_steps.end_month),
+    *(money_steps.refund_percent, money_steps.end_month, ticket_steps.cancel_event),
+    *(provider_steps.dispute, provider_steps.end_dispute),
 )
 """The other steps choose by amounts, or can turn a guest's order into a donor's."""
 _HALF_DONATION_MINOR = 1201  # a prime, unlike any ticket's price
@@ -45,8 +53,7 @@ _QUESTIONS = [
 _INVITED = "invited@example.org"
 _SALE_IS_OVER = ("event_ended", "window_over", "not_open")
 _SUBJECT = "The door code"
-_DONATION = re.compile(r"\bgift\b|donation|donor|/r/\w+/cancel\b", re.IGNORECASE)
-"""The buyer's dialog for returns also takes back a donation, even if all tickets are used."""
+_DONATION = re.compile(r"\bgift\b|donation|donor", re.IGNORECASE)
 _LINES = "//li | //tr | //option | //label | //p | //a | //input | //button"
 _AMOUNT = re.compile(r"[€−-]+[\d,.]*\d\.\d\d|[−-]?(€|EUR)[\d,.]*\d|\b\d+\.\d\d\b")
 _IN_A_LIST = re.compile(r"\b(1\s×\s)?gift[,;· ]+(?=\d+\s×|std|kid|vip|family)")
@@ -74,6 +81,18 @@ async def cancel(player: Player, choose: Chooser):
     name = choose([*options, "order"] if actor.person else options)
     player.narrate(f"{actor} cancels the {name}.")
     await player.attempt(actor.person, f"{actor.path}/cancel", options.get(name, {}))
+
+
+async def transfer(player: Player, choose: Chooser):
+    """Pass on one of several tickets, or an order that changes its contact in spite of a donation."""
+    actors = (*player.holder_actors(), *player.organizer_actors())
+    actor = choose(actor for actor in actors if actor.registration.tickets[1:])
+    order = actor.registration
+    has_guests = any(ticket["attendee"] for ticket in order.tickets)
+    changes_contact = has_guests or order.data["status"] == "waitlisted"
+    kind = choose(["one seat", "an offer", *["all tickets"] * changes_contact])
+    ticket = None if kind == "all tickets" else choose(order.tickets, lambda ticket: ticket["category"])
+    return await ticket_steps.pass_on(player, choose, actor, kind, ticket)
 
 
 class _Guests(Player):
@@ -185,6 +204,8 @@ class WithoutDonations(Installation):
     def step_for(self, action: Action) -> Action | None:
         if action in (ticket_steps.cancel, gala_steps.cancel_order):
             return cancel
+        if action is ticket_steps.transfer:
+            return transfer
         return action if action in _STEPS else None
 
     async def after_story(self, player: Player) -> None:

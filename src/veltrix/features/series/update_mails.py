@@ -135,7 +135,7 @@ class SeriesUpdateMails:
                 title,
                 [_format_cancelled(occurrence, fmt) for occurrence in occurrences],
                 refunded,
-                keeps_donation=any(each.keeps_donation and not each.is_guest for each in occurrences),
+                keeps_donation=any(each.keeps_donation and not each.guest_ticket for each in occurrences),
                 note=occurrences[0].note,
             )
         else:
@@ -182,14 +182,14 @@ def _format_cancelled(occurrence: AttendeeOccurrence, fmt: Formatter) -> Cancell
 def _format_changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOccurrence:
     spec = occurrence.view.event.spec
     payment = occurrence.registration.payment
-    offer = full_refund_for(spec, occurrence.registration, fmt.now_ms)
+    offer = full_refund_for(spec, occurrence.registration, fmt.now_ms, occurrence.guest_ticket)
     full_refund_until = ""
     paid_by_other = False
     statement = statement_of(occurrence.view.event, occurrence.registration)
     used_tickets = _used_tickets_news(occurrence)
     if offer is not None and payment is not UNSET and statement.total_minor and used_tickets != "stay_used":
         full_refund_until = offer_deadline(offer, event_deadline(offer.until_ms, spec, fmt), fmt.language)
-        paid_by_other = occurrence.is_guest or any(
+        paid_by_other = bool(occurrence.guest_ticket) or any(
             line.by_previous_holder and line.held_minor for line in statement.payments
         )
     previous_start = occurrence.previous_start

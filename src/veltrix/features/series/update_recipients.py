@@ -34,8 +34,8 @@ class AttendeeOccurrence(NamedTuple):
     previous_start: str
     """The local start time before the update."""
     registration: Registration
-    is_guest: bool = False
-    """Whether the attendee's ticket is part of another person's registration."""
+    guest_ticket: int | None = None
+    """The number of the attendee's ticket, if that is part of another person's registration."""
     refunds: bool = False
     """Whether the payment is being refunded."""
     keeps_donation: bool = False
@@ -163,7 +163,7 @@ class UpdateRecipients:
             if (guest := decrypted.tickets.get(ticket.number)) is not None:
                 link = page(signer.ticket_link(registration.id, ticket.number, ticket.holder))
                 for_guest = booked._replace(
-                    link=link, is_guest=True, refunds=False, calendar=entries(ticket.number)
+                    link=link, guest_ticket=ticket.number, refunds=False, calendar=entries(ticket.number)
                 )
                 people.append((guest, for_guest))
         return people

@@ -186,6 +186,7 @@ class BalanceOut(msgspec.Struct):
     reversible_minor: int | UnsetType = UNSET
     charged_back_minor: int | UnsetType = UNSET
     test_minor: int | UnsetType = UNSET
+    previous_holders_due_minor: int | UnsetType = UNSET
 
 
 @published_as("CardLeft")
@@ -526,6 +527,9 @@ def add_organizer_balance(body: RegistrationOut, event: Event, registration: Reg
     """Add the order id and the balance over all holders to `body`, and return the underlying statement."""
     statement = statement_of(event, registration)
     body.order, body.payment = order_of(registration), balance_out(registration, statement)
+    if body.payment is not UNSET:
+        others_minor = min(statement.due_minor, registration.others_chargeback_minor())
+        body.payment.previous_holders_due_minor = others_minor or UNSET
     return statement
 
 

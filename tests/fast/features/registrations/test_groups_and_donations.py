@@ -100,9 +100,8 @@ async def test_change_to_a_ticket_type_of_another_size_is_refused(old, new):
         assert response.status_code == 422
 
 
-async def test_the_buyer_cannot_cancel_a_group_after_transferring_a_seat():
-    """The recipient would lose their ticket."""
-    async with running_platform() as platform:
+async def test_under_rules_15_the_buyer_cannot_cancel_a_group_after_transferring_a_seat():
+    async with running_platform(rules_version=15) as platform:
         path, tickets = await order(platform, await platform.open_event(**GALA), "table", "std")
         body = {"seat": tickets[1]["number"], "contact": order_body("Bob")["contact"]}
         assert (await platform.public.post(f"{path}/transfer", json=body)).is_success

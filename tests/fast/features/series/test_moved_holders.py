@@ -38,8 +38,9 @@ async def test_a_transferred_seat_of_a_table_stays_with_its_holder(index):
         for event in events[1:3]:
             link = accepted(await post_as_holder(platform, link, "other-dates", event=event))["link"]
             assert await visible_tickets(platform, link) == before
-        await post_as_holder(platform, link, "cancel")
         order = await fetch_registration(platform, link)
+        again = {"seat": order["seats"][index]["number"], "contact": order_body("Cy")["contact"]}
+        assert (await post_as_holder(platform, link, "transfer", **again)).is_client_error
         assert (order["status"], order["payment"]["total_minor"]) == ("confirmed", 10000)
 
         ticket = (await platform.ledger.registration(order["id"])).items[index]

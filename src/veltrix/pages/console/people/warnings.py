@@ -164,7 +164,10 @@ class _MoneyAlerts:
 
     def _reminder(self) -> list[Action]:
         contact = self._order.view.contact
-        return [Action(self._words["remind"], post={"action": "remind"})] if contact and contact.email else []
+        # A reminder goes to the contact, who must not be asked for a previous holder's debt.
+        if not (contact and contact.email) or self._balance.previous_holders_due_minor:
+            return []
+        return [Action(self._words["remind"], post={"action": "remind"})]
 
     def _lost_dispute(self) -> Alert | None:
         """Return an alert if money is due again because the payer's bank took a payment back (a

@@ -13,11 +13,12 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from veltrix.domain.events.event import Event
 from veltrix.domain.money.unpaid import needs_mail_code, was_asked_to_confirm
+from veltrix.domain.orders.registration import Ticket
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.formats.formatting.bank_transfers import BankTransferView
 from veltrix.formats.formatting.formatter import Formatter
@@ -420,11 +421,8 @@ class OrderPageBuilder:
                 button = text["addon_cancel"].format(addon=ticket.title)
                 yield CancellationOption(ticket.title, "", ticket.back, "", button, ticket.number)
             elif ticket.may_cancel and not only_all_dates:
-                consequence = (
-                    text["tickets_end"].format(count=ticket.group_size)
-                    if self._view.status == "confirmed"
-                    else ""
-                )
+                order = self._access.registration
+                consequence = self._consequence(order.group_of(order.item(ticket.number)))
                 button = text["give_back_count"].format(count=ticket.group_size)
                 yield CancellationOption(
                     self._display_name(ticket),
@@ -447,6 +445,13 @@ class OrderPageBuilder:
                         ticket_number=addon.number,
                     )
 
+    def _consequence(self, tickets: Sequence[Ticket]) -> str:
+        """Say what returning these tickets does, also to those that were passed on."""
+        is_confirmed = self._view.status == "confirmed"
+        ends_others = self._access.ticket_number is None and any(ticket.is_transferred for ticket in tickets)
+        sentences = [self._text["tickets_end"].format(count=len(tickets))] if is_confirmed else []
+        return " ".join([*sentences, self._text["tickets_end_for_others"]] if ends_others else sentences)
+
     def _label(self, first: TicketView) -> str:
         """Label a ticket with its add-ons. A group's first ticket has the reserved seats of all members."""
         if first.group_size <= 1:
@@ -467,7 +472,7 @@ class OrderPageBuilder:
             label = self._display_name(self._active_tickets[0])
             detail = self._active_tickets[0].included
         has_tickets = view.status == "confirmed" and count > 0
-        consequence = text["tickets_end"].format(count=count) if has_tickets else ""
+        consequence = self._consequence(self._access.registration.tickets()) if count else ""
         if self._booking and self._booking.dates:
             when = self._fmt.when(self._event.spec.starts_ms(), self._event.spec.time_zone)
             consequence = f"{consequence} {text['several_stay']}"

@@ -1,0 +1,144 @@
+"""What the pages and mails offer to Ada, who has passed a ticket on, and to its new holder Bob."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.support.outages import in_simulated_time
+from tests.support.payments.restores import Buyer, restorable_shop
+from tests.support.platform import new_idempotency_key, order_body
+from tests.support.rescheduling import (
+    PRICED_EVENT,
+    EventClient,
+    event_with_mail,
+    mail_text,
+    mails_after,
+    settle,
+)
+from tests.support.site.order_page import fetch_page_text
+from tests.support.slots import programme_item
+
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
+GALA = PRICED_EVENT | {
+    "passing_on": True,
+    "categories": [
+        {"key": "std", "price": {"amount_minor": 2000}},
+        {"key": "table", "price": {"amount_minor": 9000}, "admits": 3},
+        {"key": "gift", "price": {"amount_minor": 2500}, "admits": 0},
+    ],
+}
+PRIVATE_ROOM = {
+    "programme": [programme_item("room", "19:00", "std", capacity=4, exclusive=True, min_people=2)]
+}
+
+
+async def post(platform, path, **body):
+    return await platform.public.post(path, json=body, headers={"idempotency-key": new_idempotency_key()})
+
+
+async def offer(platform, link, number):
+    return await post(platform, f"/v1/registrations/{link}/offers", seat=number)
+
+
+async def pass_on(platform, link, number, name="Bob"):
+    """Pass the ticket on with an offer, and return the new holder's link."""
+    path = f"/v1/offers/{(await offer(platform, link, number)).json()['offer']}/accept"
+    accepted = await post(platform, path, contact=order_body(name)["contact"])
+    assert accepted.is_success, accepted.text
+    return accepted.json()["link"]
+
+
+async def paid_order(event, *tickets):
+    order = await event.order("Ada", tickets)
+    payment = {"amount_minor": order["payment"]["due_minor"]}
+    await event.platform.organizer.post(f"/v1/registrations/{order['id']}/payments", json=payment)
+    return order
+
+
+async def test_only_the_holder_can_pass_a_seat_on_again():
+    async with event_with_mail(**GALA) as harness:
+        platform = harness.platform
+        ada = await paid_order(EventClient(platform, harness.event), {"category": "table"})
+        bob = await pass_on(platform, ada["link"], 2)
+        assert (await offer(platform, ada["link"], 2)).json()["type"].endswith("unknown_seat")
+        page = (await platform.public.get(f"/r/{ada['link']}/offer")).text
+        assert set(re.findall(r'name="seat" value="(\d)"', page)) == {"1", "3"}
+        renamed = {"seats": [{"number": 2, "attendee": {"name": "Eve"}}]}
+        assert (await platform.public.patch(f"/v1/registrations/{ada['link']}", json=renamed)).is_client_error
+        cy = await pass_on(platform, bob, 2, "Cy")
+        assert (await platform.public.get(f"/v1/registrations/{cy}")).is_success
+        assert (await platform.public.get(f"/v1/registrations/{bob}")).is_client_error
+
+
+async def test_the_buyer_gets_the_promised_refund_for_a_table_and_its_guest_is_told():
+    async with event_with_mail(**GALA) as harness:
+        platform, event = harness.platform, EventClient(harness.platform, harness.event)
+        ada = await paid_order(event, {"category": "table"})
+        bob = await pass_on(platform, ada["link"], 2)
+        sent = await mails_after(harness, event.call("POST", "/postpone", notify=True))
+        assert "full refund" in sent["ada"]
+        assert "full refund" not in sent["bob"] + await fetch_page_text(platform, f"/r/{bob}")
+        dialog = await fetch_page_text(platform, f"/r/{ada['link']}/cancel")
+        assert "€90" in dialog and "We will tell their holders" in dialog
+        assert "cancelled" in (await mails_after(harness, event.cancel_as_attendee(ada)))["bob"]
+        assert (await event.read(ada))["payment"]["refund_minor"] == 9000
+
+
+async def test_the_smallest_group_of_a_private_slot_does_not_void_a_promised_refund():
+    async with event_with_mail(**GALA | PRIVATE_ROOM | {"categories": GALA["categories"][:1]}) as harness:
+        event = EventClient(harness.platform, harness.event)
+        ada = await paid_order(event, *[{"category": "std", "slot": "room/1"}] * 2)
+        bob = {"link": await pass_on(harness.platform, ada["link"], 2)}
+        assert (
+            "full refund" in (await mails_after(harness, event.call("POST", "/postpone", notify=True)))["ada"]
+        )
+        assert (await event.cancel_as_attendee(ada, seat=1)).is_success
+        assert "full refund" not in await fetch_page_text(harness.platform, f"/r/{ada['link']}")
+        assert (await event.cancel_as_attendee(bob, seat=2)).is_success
+        assert (await event.read(ada))["payment"]["refund_minor"] == 4000
+
+
+@pytest.mark.parametrize("ticket", [{"seat": 1}, {}], ids=["the ticket", "the order"])
+async def test_a_donor_who_passes_on_the_last_ticket_is_only_a_donor(ticket):
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        ada = await paid_order(event, {"category": "std"}, {"category": "gift"})
+        path = f"/v1/registrations/{ada['link']}/transfer"
+        await post(harness.platform, path, contact=order_body("Bob")["contact"], **ticket)
+        await settle()
+        (mail,) = (mail for mail in harness.mailbox.sent.values() if "was passed on" in mail_text(mail))
+        assert mail.recipient == "ada@example.org" and b"method=CANCEL" in mail.content
+        texts = {"en": {"subject": "Thanks", "text": "Thank you."}}
+        for category, name in ("gift", "ada"), ("std", "bob"):
+            message = event.call(
+                "POST", "/messages", to={"category": category}, texts=texts, send={"when": "now"}
+            )
+            assert list(await mails_after(harness, message)) == [name]
+
+
+@in_simulated_time
+async def test_after_a_chargeback_only_the_payer_is_asked_to_pay():
+    prices = {"std": 2500, "meal": 1500}
+    std, meal = ({"key": key, "price": {"amount_minor": price}} for key, price in prices.items())
+    async with restorable_shop(passing_on=True, categories=[std, meal | {"addon_to": []}]) as shop:
+        platform, ada = shop.platform, await shop.buy("Ada", tickets=2)
+        link = await pass_on(platform, ada.link, 2)
+        received = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]
+        bob = Buyer(received["id"], link)
+        shop.double.dispute(ada.page)
+        shop.double.lose_dispute(ada.page)
+        await shop.settle()
+        assert not re.search("to pay|Pay €", await fetch_page_text(platform, f"/r/{bob.link}"))
+        assert "€25 to pay" in await fetch_page_text(platform, f"/r/{ada.link}")
+        assert 'value="remind"' in await shop.console(f"/people/{ada.id}")
+        assert 'value="remind"' not in await shop.console(f"/people/{bob.id}")
+
+        await post(platform, f"/v1/registrations/{link}/addons", seat=3, category="meal")
+        await shop.pay(await shop.check_out(bob))
+        assert shop.double.minor(shop.double.payments[bob.page]) == 1500
+        seen = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]
+        assert (seen["payment"]["due_minor"], seen["seats"][1]["status"]) == (0, "active")
+        balance = (await shop.get(f"/v1/registrations/{bob.id}"))["registration"]["payment"]
+        assert balance["due_minor"] == balance["previous_holders_due_minor"] == 2500
