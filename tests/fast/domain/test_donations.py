@@ -124,7 +124,9 @@ def play(seed, settings, rules, *, donates):
             gift = sale.order(person, ["gift"])
             are_payable &= not gift.refusal and sale.partition.registration(gift.subject).status in SEATED
         if order_ids and random.random() < 0.5:
-            decision = sale.change(random, random.choice(order_ids), person)
+            index = random.randrange(len(order_ids))
+            decision = sale.change(random, order_ids[index], person)
+            order_ids[index] = decision.subject  # a donor's tickets are transferred to a new registration
         else:
             decision = sale.order(person, party[:position] + ["gift"] * donates + party[position:])
             order_ids += [] if decision.refusal else [decision.subject]

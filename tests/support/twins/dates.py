@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from datetime import datetime, timedelta
 from random import Random
+from urllib.parse import urlsplit
 
 from tests.support.money_stories import ticket_steps
-from tests.support.money_stories.player import Player
+from tests.support.money_stories.player import SLOT_CAPACITY, Player
 from tests.support.money_stories.snapshot import Event, Json
 from tests.support.money_stories.steps import Chooser
 from tests.support.released.stored import ExpectedChange
@@ -73,11 +74,34 @@ class PassedOldDate(_DatedStory):
         if player.setup.has_days and self._random.random() < 0.5:
             await self._wait_until(player, player.occurrence_start(self._events[0]) + timedelta(days=8))
         shift = timedelta(weeks=6)
+        await self._overbook_slot(player, self._events[-1])
+        await self._add_helper(player, "Tom")
         for event in self._events:
             await self._postpone(player, event, shift + self.distance)
         # After three weeks, a course has old dates on both sides. After nine months, invoices have expired.
         delay = timedelta(days=self._random.choice([22, 22, 270]))
         await self._wait_until(player, player.occurrence_start(self._events[-1]) + shift + delay)
+        await self._add_helper(player, "Uma")
+
+    async def _overbook_slot(self, player: Player, event: Event) -> None:
+        """Let a party wait for a time slot, which must not lapse on the old date."""
+        if "slots" not in player.setup.venue:
+            return
+        path = f"/v1/events/{event.id}"
+        player.narrate(f"The organizer opens a waitlist at {event}.")
+        await player.attempt(None, path, {"waitlist": {"size": 9}}, "PATCH")
+        for name in player.world.unused_names()[:2]:
+            buyer, tickets = player.world.add_person(name), [{"category": "std", "slot": "entry/2"}]
+            player.narrate(f"{buyer} orders most of entry/2.")
+            body = {"contact": buyer.contact, "seats": tickets * (SLOT_CAPACITY - 1), "payment": "at_door"}
+            await player.attempt(buyer, f"{path}/registrations", body)
+
+    async def _add_helper(self, player: Player, name: str) -> None:
+        """Create a helper link, which is opened again whenever everything is read."""
+        player.narrate(f"The organizer makes a helper link for {name}.")
+        link = await player.attempt(None, f"/v1/events/{self._events[-1].id}/doors", {"label": name})
+        if link.ok:
+            self.remote.read_later("", urlsplit(link.json["url"]).path)
 
     async def _postpone(self, player: Player, event: Event, shift: timedelta) -> None:
         """Set the old date only now, so that the buyers of both installations have had the same terms."""

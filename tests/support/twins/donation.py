@@ -53,7 +53,9 @@ _QUESTIONS = [
 _INVITED = "invited@example.org"
 _SALE_IS_OVER = ("event_ended", "window_over", "not_open")
 _SUBJECT = "The door code"
-_DONATION = re.compile(r"\bgift\b|donation|donor", re.IGNORECASE)
+_DONATION = re.compile(r"\bgift\b|donation|donor|/r/\w+/cancel\b", re.IGNORECASE)
+"""The link to the dialog for returns may be there only for a donation. `_return_dialog` reads the dialog."""
+_DONATION_FIELDS = ("gift", "Donations")
 _LINES = "//li | //tr | //option | //label | //p | //a | //input | //button"
 _AMOUNT = re.compile(r"[€−-]+[\d,.]*\d\.\d\d|[−-]?(€|EUR)[\d,.]*\d|\b\d+\.\d\d\b")
 _IN_A_LIST = re.compile(r"\b(1\s×\s)?gift[,;· ]+(?=\d+\s×|std|kid|vip|family)")
@@ -64,7 +66,7 @@ _TICKET_NUMBER = re.compile(
     r"|(T1)\w{3}(?: \w{5}){4}|(name=(?:key|seen\w*) value=).*|\b\d+(?=\.(?:name|email|answer))"
 )
 _AMOUNT_FIELD = re.compile(
-    r"(?!fee_|tax_).*_minor|total|paid|due|Price in total|Paid|Still owed|Sales|Due|To refund|Received"
+    r"(?!fee_|tax_).*_minor|total|paid|due|Price in total|Paid|Still owed|Sales|Due|To refund|Received.*"
 )
 _TICKET_NUMBER_FIELDS = ("number", "seat", "addon_to", "part_of", "group")
 """A donation has a ticket number, so the numbers of later tickets are ids that differ."""
@@ -143,6 +145,7 @@ class _FilteredOutputs(Outputs):
     async def add_response(self, response: httpx.Response) -> None:
         """At the end, also hide the lines from the crawler, so that it follows the same links."""
         body, media_type = await response.aread(), response.headers.get("content-type", "")
+        response.extensions["unfiltered"] = body
         if body and media_type.startswith("text/html"):
             # The console labels a ticket with its number, and the buyer's pages with its position.
             page = re.sub(rb"Ticket \d+", b"Ticket N", body) if "/console/" in response.url.path else body
@@ -165,11 +168,30 @@ def _without_elements(page: bytes, hidden: re.Pattern[str]) -> bytes:
 def _without_lines(value: Any, hidden: re.Pattern[str]) -> Any:
     """Remove the innermost list items that match."""
     if isinstance(value, dict):
-        return {name: _without_lines(inner, hidden) for name, inner in value.items() if name != "gift"}
+        return {
+            name: _without_lines(inner, hidden)
+            for name, inner in value.items()
+            if name not in _DONATION_FIELDS
+        }
     if isinstance(value, list):
         items = (_without_lines(item, hidden) for item in value)
         return [item for item in items if not hidden.search(repr(item))]
     return _IN_A_LIST.sub("", value) if isinstance(value, str) else value
+
+
+def _return_dialog(page: bytes) -> Json:
+    """Return the dialog's title, and each distinct refund and consequence that it offers for tickets.
+
+    With a donation, an order's only ticket can be returned in two ways, which must agree.
+    """
+    document = lxml.html.document_fromstring(page or b"<html/>")
+    options = set[str]()
+    for option in document.find_class("option"):
+        if not _DONATION.search(option.xpath("string(.//button)")):
+            refund = _AMOUNT.search(option.xpath("string(.//p[@class='big'])"))
+            consequence = " ".join(option.xpath("string(.//form/p)").split())
+            options.add(f"{_remainder(refund[0] if refund else '0')} {consequence}")
+    return {"title": document.xpath("string(//h1)"), "options": sorted(options)} if options else {}
 
 
 def _remainder(amount: str, unit_minor: int = 100) -> str:
@@ -209,6 +231,13 @@ class WithoutDonations(Installation):
         return action if action in _STEPS else None
 
     async def after_story(self, player: Player) -> None:
+        for actor in player.holder_actors():
+            dialog = await self._client.get(f"/r/{actor.ref}/cancel?lang=en")
+            body = json.dumps(_return_dialog(dialog.extensions["unfiltered"])).encode()
+            self.outputs.append(Output("end: the dialog for returns", {}, "application/json", body))
+        await self._add_donors(player)
+
+    async def _add_donors(self, player: Player) -> None:
         """Invite somebody, let the donors come, and write to everybody who attends."""
         # Without a guest who has paid, the donors would replace the pages' empty states.
         sold = [

@@ -110,7 +110,7 @@ def transfer(context: Context, body: Transfer) -> StepResult:
     )
     if body.ticket_number is None and not keeps_registration:
         return _change_contact(context, body, registration)
-    return _split_off(context, replace(body, ticket_number=tickets[0].number), registration, tickets)
+    return _split_off(context, body, registration, tickets)
 
 
 def _requested_tickets(
@@ -267,6 +267,8 @@ def _split_off(
     )
     received = _received_registration(context, body, registration, first)
     received.set_tickets(tuple(_received_ticket(item, new_numbers) for item in tickets))
+    if body.ticket_number is None:
+        _hand_over_admission(registration, remaining, received)
     if not remaining.tickets_and_donations():
         remaining.status, remaining.hold_deadline_ms = RegistrationStatus.CANCELLED, None
     split_passes(context.event.spec, remaining, received)
@@ -275,12 +277,19 @@ def _split_off(
         received.status = RegistrationStatus.CONFIRMED
     elif received.status is RegistrationStatus.HELD:
         received.hold_number, received.hold_deadline_ms = 1, registration.hold_deadline_ms
-    fact = _transfer_fact(context, body, registration, remaining)
+    fact = _transfer_fact(context, replace(body, ticket_number=first.number), registration, remaining)
     if len(leading := leading_numbers(given)) > 1:
         fact.together = tuple(leading)
     return accepted(
         fact, context.fact(FactKind.REGISTRATION_RECEIVED, received), *confirm_if_paid(context, remaining)
     )
+
+
+def _hand_over_admission(before: Registration, remaining: Registration, received: Registration) -> None:
+    """Move the event's access code and the invitation with a donor's tickets, which they admitted."""
+    if not any(item.passed_on for item in before.items):  # otherwise they also count for those tickets
+        received.access_code, remaining.access_code = before.access_code, None
+        received.invitation, remaining.invitation = before.invitation, UNSET
 
 
 def _received_registration(

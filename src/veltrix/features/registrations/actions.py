@@ -369,7 +369,7 @@ class RegistrationOperations:
         "Transfer a registration or one seat to another person",
         "The new holder gets a new link and new tickets. The old ones stop working. The registration keeps "
         "its id and waitlist position. With `seat`, that ticket and its add-ons move into a new "
-        "registration.",
+        "registration. So do all tickets of a donor, who keeps the donation.",
         Audience.HOLDER,
         {"contact": {"name": "Mary Somerville", "email": "mary@example.org"}},
         Refusal.UNKNOWN_TICKET,

@@ -82,7 +82,7 @@ async def test_the_buyer_gets_the_promised_refund_for_a_table_and_its_guest_is_t
         assert "full refund" not in sent["bob"] + await fetch_page_text(platform, f"/r/{bob}")
         dialog = await fetch_page_text(platform, f"/r/{ada['link']}/cancel")
         assert "€90" in dialog and "We will tell their holders" in dialog
-        assert "cancelled" in (await mails_after(harness, event.cancel_as_attendee(ada)))["bob"]
+        assert "no longer valid" in (await mails_after(harness, event.cancel_as_attendee(ada)))["bob"]
         assert (await event.read(ada))["payment"]["refund_minor"] == 9000
 
 

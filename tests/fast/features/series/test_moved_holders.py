@@ -67,9 +67,9 @@ async def test_a_transfer_during_the_change_of_date_keeps_the_old_date(monkeypat
         _, events = await priced_series(platform, **TABLES)
         link = await paid_order(platform, events[0])
 
-        async def transfer_first(*arguments):
+        async def transfer_first(*arguments, **options):
             await pass_on(platform, link, 2)
-            return await register(*arguments)
+            return await register(*arguments, **options)
 
         monkeypatch.setattr(Replacements, "register", transfer_first)
         assert (await post_as_holder(platform, link, "other-dates", event=events[1])).status_code == 409

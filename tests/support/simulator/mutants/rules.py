@@ -252,8 +252,8 @@ MUTANTS = (
         (
             Patch(
                 _TRANSFERS,
-                "replace(ticket, active=False, passed_on=True) if ticket.number in new_numbers else ticket\n",
-                "replace(ticket, passed_on=True) if ticket.number in new_numbers else ticket\n",
+                "replace(item, active=False, passed_on=True, ",
+                "replace(item, passed_on=True, ",
             ),
         ),
         features=("conference",),
@@ -333,8 +333,8 @@ MUTANTS = (
         (
             Patch(
                 _TRANSFERS,
-                "registration.status in SEATED",
-                "registration.status is RegistrationStatus.CONFIRMED",
+                "return registration.status in SEATED",
+                "return registration.status is RegistrationStatus.CONFIRMED",
             ),
         ),
         features=("conference",),
