@@ -18,7 +18,7 @@ MUTANTS = (
         name="a private group shrinks below its minimum",
         breaks="a private slot has one whole group",
         complaint="no single whole group",
-        patch=Patch("veltrix.domain.slots.private", "if 0 < staying <", "if 1 < staying <"),
+        patch=Patch("veltrix.domain.slots.private", "= 0 < staying <", "= 1 < staying <"),
     ),
     _mutant(
         name="a slot with one place too many",
