@@ -9,6 +9,7 @@ from tests.support.invitations import InvitingOrganizer
 from tests.support.platform import FAST_SETTINGS, new_idempotency_key, order_body, running_platform
 from tests.support.slots import EVENING, programme_item
 from veltrix.domain.commands import ChangeEvent
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.values import replace
 
 PRICED_EVENT = EVENING | {
@@ -84,9 +85,9 @@ async def open_event_client(platform, settings=PRICED_EVENT, **changes):
 
 
 @asynccontextmanager
-async def event_with_mail(settings=FAST_SETTINGS, **event):
+async def event_with_mail(settings=FAST_SETTINGS, rules_version=NEWEST_RULES, **event):
     """Open an event, start mail delivery, and yield an organizer client with its mailbox."""
-    async with running_platform(settings) as platform:
+    async with running_platform(settings, rules_version=rules_version) as platform:
         organizer = InvitingOrganizer(platform, await platform.open_event(**event))
         await organizer.notification.start()
         try:

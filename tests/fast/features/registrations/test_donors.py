@@ -8,6 +8,7 @@ from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.groups import GALA, GIFT, TICKET, act, buy, buy_with_invoice, documents
 from tests.support.platform import order_body, running_platform
+from tests.support.printing import pages_of, text_of
 from tests.support.rescheduling import (
     TRANSFER,
     EventClient,
@@ -17,6 +18,7 @@ from tests.support.rescheduling import (
     settle,
 )
 from tests.support.series.series import create_weekly_series, fetch_dates
+from tests.support.site.order_page import fetch_page_text
 from tests.support.site.ticket_form import words
 
 pytestmark = pytest.mark.extended
@@ -45,6 +47,26 @@ async def test_donors_are_listed_but_not_counted():
         people = words(await owner.open(f"{event.console}/people"))
         assert "Everybody 1" in people and "Bob" in people
         assert "Bob" not in words(await owner.open(f"{event.console}/people?answer=diet:"))
+
+
+async def test_one_ticket_with_a_donation_is_one_ticket():
+    async with running_platform() as platform:
+        event = await open_event_client(platform, GALA)
+        page = f"/r/{(await buy(event, GIFT, TICKET))['link']}"
+        dialog = await fetch_page_text(platform, f"{page}/cancel")
+        assert "Give back ticket" in dialog and "Give back tickets" not in dialog
+        addons = await fetch_page_text(platform, f"{page}/addons")
+        assert "Meal" in addons and "Ticket 1" not in addons
+
+
+@pytest.mark.parametrize("document", ["badges", "attendance-list"])
+async def test_a_donor_is_not_printed(document):
+    async with running_platform() as platform:
+        event = await open_event_client(platform, GALA)
+        await buy(event, GIFT, TICKET)
+        await buy(event, GIFT, name="Bob")
+        text = " ".join(map(text_of, pages_of(await platform.organizer.get(f"{event.path}/{document}"))))
+        assert "Ada" in text and "Bob" not in text and "Gift" not in text
 
 
 @pytest.mark.parametrize("has_transfer", [True, False])

@@ -140,7 +140,8 @@ async def test_organizer_decides_about_the_extra_of_a_used_ticket():
 
 
 async def test_new_holder_cancels_the_tickets_but_not_the_givers_donation():
-    async with event_with_mail(**GALA) as harness:
+    """Up to rules 15, a donation stayed in a transferred order."""
+    async with event_with_mail(rules_version=15, **GALA) as harness:
         event = EventClient(harness.platform, harness.event)
         order = await buy(event, GIFT, TICKET, TICKET)
         contact = {"name": "Bob", "email": "bob@example.org"}
@@ -218,8 +219,9 @@ async def test_cancellation_mail_announces_no_refund_of_a_donation():
         assert "about a refund" in sent["bob"] and "refund" not in sent["ada"]
 
 
-async def test_previous_holder_awaits_no_decision_about_a_donation():
-    async with event_with_mail(**GALA) as harness:
+@pytest.mark.parametrize("rules", [15, 16])
+async def test_previous_holder_awaits_no_decision_about_a_donation(rules):
+    async with event_with_mail(rules_version=rules, **GALA) as harness:
         event = EventClient(harness.platform, harness.event)
         order = await buy(event, TICKET, GIFT)
         contact = {"name": "Bob", "email": "bob@example.org"}
@@ -228,7 +230,8 @@ async def test_previous_holder_awaits_no_decision_about_a_donation():
         await event.call("POST", "/cancel")
         await settle()
         assert "yet to decide" in (await harness.platform.public.get(path)).text
-        await act(event, order, "money-returns", unused=True)
+        (received,) = (await event.call("GET", "/registrations?email=bob@example.org"))["items"]
+        await act(event, received, "money-returns", unused=True)
         assert "yet to decide" not in (await harness.platform.public.get(path)).text
 
 

@@ -6,11 +6,11 @@ import re
 
 import pytest
 
+from tests.support.groups import GALA, GIFT, IN_VAULT, ROOMS, TABLE, TICKET, buy
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import Buyer, restorable_shop
 from tests.support.platform import new_idempotency_key, order_body
 from tests.support.rescheduling import (
-    PRICED_EVENT,
     EventClient,
     event_with_mail,
     mail_text,
@@ -18,20 +18,8 @@ from tests.support.rescheduling import (
     settle,
 )
 from tests.support.site.order_page import fetch_page_text
-from tests.support.slots import programme_item
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
-GALA = PRICED_EVENT | {
-    "passing_on": True,
-    "categories": [
-        {"key": "std", "price": {"amount_minor": 2000}},
-        {"key": "table", "price": {"amount_minor": 9000}, "admits": 3},
-        {"key": "gift", "price": {"amount_minor": 2500}, "admits": 0},
-    ],
-}
-PRIVATE_ROOM = {
-    "programme": [programme_item("room", "19:00", "std", capacity=4, exclusive=True, min_people=2)]
-}
 
 
 async def post(platform, path, **body):
@@ -50,21 +38,14 @@ async def pass_on(platform, link, number, name="Bob"):
     return accepted.json()["link"]
 
 
-async def paid_order(event, *tickets):
-    order = await event.order("Ada", tickets)
-    payment = {"amount_minor": order["payment"]["due_minor"]}
-    await event.platform.organizer.post(f"/v1/registrations/{order['id']}/payments", json=payment)
-    return order
-
-
 async def test_only_the_holder_can_pass_a_seat_on_again():
     async with event_with_mail(**GALA) as harness:
         platform = harness.platform
-        ada = await paid_order(EventClient(platform, harness.event), {"category": "table"})
+        ada = await buy(EventClient(platform, harness.event), TABLE)
         bob = await pass_on(platform, ada["link"], 2)
         assert (await offer(platform, ada["link"], 2)).json()["type"].endswith("unknown_seat")
         page = (await platform.public.get(f"/r/{ada['link']}/offer")).text
-        assert set(re.findall(r'name="seat" value="(\d)"', page)) == {"1", "3"}
+        assert set(re.findall(r'name="seat" value="(\d)"', page)) == {"1", "3", "4"}
         renamed = {"seats": [{"number": 2, "attendee": {"name": "Eve"}}]}
         assert (await platform.public.patch(f"/v1/registrations/{ada['link']}", json=renamed)).is_client_error
         cy = await pass_on(platform, bob, 2, "Cy")
@@ -75,36 +56,36 @@ async def test_only_the_holder_can_pass_a_seat_on_again():
 async def test_the_buyer_gets_the_promised_refund_for_a_table_and_its_guest_is_told():
     async with event_with_mail(**GALA) as harness:
         platform, event = harness.platform, EventClient(harness.platform, harness.event)
-        ada = await paid_order(event, {"category": "table"})
+        ada = await buy(event, TABLE)
         bob = await pass_on(platform, ada["link"], 2)
         sent = await mails_after(harness, event.call("POST", "/postpone", notify=True))
         assert "full refund" in sent["ada"]
         assert "full refund" not in sent["bob"] + await fetch_page_text(platform, f"/r/{bob}")
         dialog = await fetch_page_text(platform, f"/r/{ada['link']}/cancel")
-        assert "€90" in dialog and "We will tell their holders" in dialog
+        assert "€100" in dialog and "We will tell their holders" in dialog
         assert "no longer valid" in (await mails_after(harness, event.cancel_as_attendee(ada)))["bob"]
-        assert (await event.read(ada))["payment"]["refund_minor"] == 9000
+        assert (await event.read(ada))["payment"]["refund_minor"] == 10_000
 
 
 async def test_the_smallest_group_of_a_private_slot_does_not_void_a_promised_refund():
-    async with event_with_mail(**GALA | PRIVATE_ROOM | {"categories": GALA["categories"][:1]}) as harness:
+    async with event_with_mail(**ROOMS) as harness:
         event = EventClient(harness.platform, harness.event)
-        ada = await paid_order(event, *[{"category": "std", "slot": "room/1"}] * 2)
+        ada = await buy(event, *[IN_VAULT] * 3)
         bob = {"link": await pass_on(harness.platform, ada["link"], 2)}
         assert (
             "full refund" in (await mails_after(harness, event.call("POST", "/postpone", notify=True)))["ada"]
         )
-        assert (await event.cancel_as_attendee(ada, seat=1)).is_success
+        assert (await event.cancel_as_attendee(ada)).is_success
         assert "full refund" not in await fetch_page_text(harness.platform, f"/r/{ada['link']}")
         assert (await event.cancel_as_attendee(bob, seat=2)).is_success
-        assert (await event.read(ada))["payment"]["refund_minor"] == 4000
+        assert (await event.read(ada))["payment"]["refund_minor"] == 12_000
 
 
 @pytest.mark.parametrize("ticket", [{"seat": 1}, {}], ids=["the ticket", "the order"])
 async def test_a_donor_who_passes_on_the_last_ticket_is_only_a_donor(ticket):
     async with event_with_mail(**GALA) as harness:
         event = EventClient(harness.platform, harness.event)
-        ada = await paid_order(event, {"category": "std"}, {"category": "gift"})
+        ada = await buy(event, TICKET, GIFT)
         path = f"/v1/registrations/{ada['link']}/transfer"
         await post(harness.platform, path, contact=order_body("Bob")["contact"], **ticket)
         await settle()

@@ -74,6 +74,17 @@ async def test_refund_terms_neither_lapse_nor_return_while_the_event_has_no_date
         assert cancelled["payment"]["refund_minor"] == refund_minor
 
 
+async def test_helper_link_outlasts_the_old_date():
+    async with running_platform() as platform:
+        event = await open_event_client(platform)
+        await move_clock_to_utc("2031-10-01T09:00")
+        link = await event.call("POST", "/doors", label="Gate")
+        await event.call("POST", "/postpone", notify=True)
+        await move_clock_to_utc("2031-10-20T09:00")
+        assert [door["id"] for door in (await event.call("GET", "/doors"))["links"]] == [link["id"]]
+        assert (await platform.public.get(link["url"])).is_success
+
+
 async def test_reservation_and_waitlist_for_a_slot_outlast_the_old_date():
     changes = {"programme": [programme_item("visit", "19:00", "std")], "waitlist": {"size": 5}}
     async with running_platform() as platform:
