@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import re
 from dataclasses import replace
+from itertools import chain
 from typing import Any
 
 import httpx
@@ -55,7 +56,6 @@ _SALE_IS_OVER = ("event_ended", "window_over", "not_open")
 _SUBJECT = "The door code"
 _DONATION = re.compile(r"\bgift\b|donation|donor|/r/\w+/cancel\b", re.IGNORECASE)
 """The link to the dialog for returns may be there only for a donation. `_return_dialog` reads the dialog."""
-_DONATION_FIELDS = ("gift", "Donations")
 _LINES = "//li | //tr | //option | //label | //p | //a | //input | //button"
 _AMOUNT = re.compile(r"[€−-]+[\d,.]*\d\.\d\d|[−-]?(€|EUR)[\d,.]*\d|\b\d+\.\d\d\b")
 _IN_A_LIST = re.compile(r"\b(1\s×\s)?gift[,;· ]+(?=\d+\s×|std|kid|vip|family)")
@@ -66,7 +66,8 @@ _TICKET_NUMBER = re.compile(
     r"|(T1)\w{3}(?: \w{5}){4}|(name=(?:key|seen\w*) value=).*|\b\d+(?=\.(?:name|email|answer))"
 )
 _AMOUNT_FIELD = re.compile(
-    r"(?!fee_|tax_).*_minor|total|paid|due|Price in total|Paid|Still owed|Sales|Due|To refund|Received.*"
+    r"(?!fee_|tax_).*_minor|total|paid|due|Price in total|Paid|Still owed|Sales|Due|To refund"
+    r"|Received.*|Reserved|Paid for reservations|In dispute"
 )
 _TICKET_NUMBER_FIELDS = ("number", "seat", "addon_to", "part_of", "group")
 """A donation has a ticket number, so the numbers of later tickets are ids that differ."""
@@ -130,7 +131,11 @@ class _DonatingGuests(_Guests):
 
 class _FilteredOutput(Output):
     def content(self) -> dict[str, Any]:
-        return _masked(_without_lines(super().content(), _DONATION))
+        content = super().content()
+        if "sales-report-workbook" in self.label:  # donations are extras, and may be the only ones
+            for row in chain.from_iterable(content["body"].values()):
+                row.pop("Extras", None)
+        return _masked(_without_lines(content, _DONATION))
 
 
 class _FilteredOutputs(Outputs):
@@ -168,11 +173,7 @@ def _without_elements(page: bytes, hidden: re.Pattern[str]) -> bytes:
 def _without_lines(value: Any, hidden: re.Pattern[str]) -> Any:
     """Remove the innermost list items that match."""
     if isinstance(value, dict):
-        return {
-            name: _without_lines(inner, hidden)
-            for name, inner in value.items()
-            if name not in _DONATION_FIELDS
-        }
+        return {name: _without_lines(inner, hidden) for name, inner in value.items() if name != "gift"}
     if isinstance(value, list):
         items = (_without_lines(item, hidden) for item in value)
         return [item for item in items if not hidden.search(repr(item))]
