@@ -79,6 +79,15 @@ def with_held_days(spec: EventSpec, keys: Collection[str]) -> EventSpec:
     return replace(spec, days=tuple(replace(day, took_place=day.key in keys) for day in spec.days))
 
 
+def with_recorded_move(before: EventSpec, after: EventSpec, key: str) -> EventSpec:
+    """Return `after`, in which the day `key` was moved, with that day's total distance from the plan."""
+    (old,) = (day for day in before.days if day.key == key)
+    (new,) = (day for day in after.days if day.key == key)
+    distance = old.distance_from_plan() + time_between(old.starts_local, new.starts_local)
+    recorded = replace(new, moved_minutes=distance // timedelta(minutes=1))
+    return replace(after, days=tuple(recorded if day is new else day for day in after.days))
+
+
 def rescheduled(
     spec: EventSpec,
     starts_local: str,
@@ -116,7 +125,8 @@ def _shifted_days(spec: EventSpec, shift: timedelta, zone: str) -> list[Day]:
         if day.took_place or day.starts_local < remainder_start:
             days.append(day)
         else:
-            days.append(Day(day.key, *shifted_times(day, shift, zone), day.cancelled, refund=day.refund))
+            starts, ends = shifted_times(day, shift, zone)
+            days.append(replace(day, starts_local=starts, ends_local=ends, moved_from=None))
     return sorted(days, key=lambda day: day.starts_local) if remainder_start else days
 
 

@@ -190,7 +190,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
         setting.attribute: setting.since for setting in SETTINGS.values() if setting.since > BASE_RULES
     }
     | {"quantity_discounts": 12, "hall": 12, "postponed_ms": 14, "refund_cutoffs": 14, "abandoned": 15},
-    Day: {"took_place": 15},
+    Day: {"took_place": 15, "moved_minutes": 16},
     FullRefund: {"firm_until_ms": 15},
     Question: dict.fromkeys(
         ("help", "only_if", "minimum", "maximum", "min_age", "max_age", "allow_later"), 12
@@ -267,6 +267,7 @@ class Fix(Enum):
     MONEY_STAYS_WITH_PAYER = 16, "donations and chargebacks that stay with the payer after a transfer"
     RETURNS_AFTER_TRANSFER = 16, "returns of groups in which a seat was transferred"
     WAIVER_LOWERS_DONATIONS = 16, "waivers that lower donations first"
+    DAYS_KEEP_PLAN = 16, "moved days that remember their planned start"
     LATE_WITHDRAWALS = 16, "withdrawing a consent after its event was cancelled"
 
     def __init__(self, since: int, summary: str) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from tests.support.released.stored import ExpectedChange
-from tests.support.twins import added_date, dates, donation
+from tests.support.twins import added_date, dates, donation, own_content
 from tests.support.twins.comparison import MISSING
 from tests.support.twins.installation import Installation
 from tests.support.twins.restart import Restarting
@@ -60,6 +60,13 @@ TWINS = {
         added_date.MAY_DIFFER,
         added_date.AddedBeforeBreak,
         added_date.without_versions,
+    ),
+    "own-content": Twin(
+        own_content.WithOwnContent,
+        (2041,),
+        own_content.MAY_DIFFER,
+        own_content.LikeItsSeries,
+        own_content.without_own_content,
     ),
     "moved": Twin(dates.Moved, (2030, 2004, 2007, 2041, 2013), dates.MOVED_MAY_DIFFER, dates.NeverMoved),
 }

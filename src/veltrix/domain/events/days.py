@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 from functools import lru_cache
 
 from msgspec import Struct
@@ -36,6 +36,15 @@ class Day(PlannedPeriod, Struct, frozen=True):
     refund: DayRefund | None = None
     took_place: AddedLater[bool] = False
     """Whether the day was held before a postponement, and so keeps its date and its attendance."""
+    moved_minutes: AddedLater[int | None] = None
+    """How far all `MoveDay` commands together have moved the start; None if none has recorded that."""
+
+    def distance_from_plan(self) -> timedelta:
+        """Return how far the day was moved by itself. Earlier rules recorded only the last move."""
+        if self.moved_minutes is not None:
+            return timedelta(minutes=self.moved_minutes)
+        planned = self.moved_from or self.starts_local
+        return datetime.fromisoformat(self.starts_local) - datetime.fromisoformat(planned)
 
     def planned_start_ms(self, zone: str) -> int:
         return instant_ms(self.starts_local, zone)

@@ -49,6 +49,7 @@ from veltrix.domain.rescheduling import (
     has_just_ended,
     total_shift_minutes,
     with_held_days,
+    with_recorded_move,
     with_slots_shifted,
 )
 from veltrix.domain.rules.context import Context, accepted, refused
@@ -490,6 +491,8 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
         and has_registrations(context)
     ):
         spec = with_full_refund(spec, context.now_ms, follows_start=context.has(Fix.OFFER_ENDS_AT_START))
+    if isinstance(body, MoveDay) and context.has(Fix.DAYS_KEEP_PLAN):
+        spec = with_recorded_move(event.spec, spec, body.day)
     # Time slots move with their day, unless that would cause validation errors.
     if context.has(Fix.RESCHEDULING) and not check_spec(shifted_spec := with_slots_shifted(event.spec, spec)):
         spec = shifted_spec

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from copy import deepcopy
+from datetime import datetime
 from types import MappingProxyType
 from typing import Any, Final
 
 import msgspec
 
-from veltrix.domain.events.event import SETTINGS, Event, EventSpec
+from veltrix.domain.events.event import SETTINGS, Day, Event, EventSpec
+from veltrix.domain.events.local_times import existing_times
 from veltrix.domain.limits import BASE_RULES
-from veltrix.domain.rescheduling import rescheduled, shifted_times, time_between
+from veltrix.domain.rescheduling import rescheduled, shifted_times, time_between, with_slots_shifted
+from veltrix.domain.validation.event import check_spec
 from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import KeyedHashes
 from veltrix.foundation.schemas.access_codes import CodeBatchIn
@@ -105,6 +109,27 @@ def moved_body(
     spec = spec_of_body(body)
     _, default_end = shifted_times(spec, time_between(spec.starts_local, starts_at), spec.time_zone)
     return body_of_spec(moved_copy(spec, starts_at, ends_at or default_end, zone))
+
+
+def planned_days(spec: EventSpec) -> list[Day]:
+    """Return the days in their planned order and times. A moved day gets a usual length."""
+    unmoved = [day for day in spec.days if day.moved_from is None and day.moved_minutes is None]
+    lengths = Counter(time_between(day.starts_local, day.ends_local) for day in unmoved)
+    days = []
+    for day in spec.days:
+        starts = datetime.fromisoformat(day.starts_local) - day.distance_from_plan()
+        length = time_between(day.starts_local, day.ends_local)
+        if lengths and length not in lengths:
+            length = lengths.most_common(1)[0][0]
+        days.append(Day(day.key, *existing_times(starts, starts + length, spec.time_zone)))
+    return sorted(days, key=lambda day: day.starts_local)
+
+
+def body_with_days(body: Mapping[str, Any], days: Sequence[Day]) -> dict[str, Any]:
+    """Return the request body with its days, and their slots, at the times of `days`, if that is valid."""
+    spec = spec_of_body(body)
+    changed = with_slots_shifted(spec, spec.with_days(day for day in days if spec.day(day.key)))
+    return dict(body) if check_spec(changed) else body_of_spec(changed)
 
 
 def without_cancellations(event: Mapping[str, Any]) -> dict[str, Any]:

@@ -120,7 +120,7 @@ class PresentationOperations:
         "savePresentation",
         "Save an event's cards and instructions",
         WEBSITE,
-        "Nobody is notified. A date keeps following its series in the fields that equal those of the series.",
+        "Nobody is notified. A date follows its series in the fields and sections that equal the series'.",
         scope=Scope.WRITE,
         upload_max_bytes=limits.PRESENTATION_MAX_BYTES,
         example=PRESENTATION_EXAMPLE,

@@ -413,7 +413,8 @@ class OccurrenceGenerator:
             return msgspec.structs.replace(occurrence, problem=problem.code)
 
     async def _adopt_event(self, context: _Context, series_id: str, occurrence: Occurrence) -> None:
-        """Attach an existing event to the series."""
+        """Attach an existing event to the series, which has taken over the event's branding."""
+        await self._brandings.save(context.organizer, occurrence.event, StoredBranding(same_as=series_id))
         path = f"/v1/events/{occurrence.event}"
         dedup_key = f"{series_id}-{occurrence.number}-join"
         await self._requests.send(

@@ -17,6 +17,8 @@ from veltrix.formats.encoding.encryption import KeyedHashes
 from veltrix.formats.formatting.sanitizing import sanitize_line
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.schemas.events import editable_fields
+from veltrix.foundation.schemas.registration_responses import format_timestamp
+from veltrix.foundation.web.form_merging import replacing_patch
 
 TIME_FIELDS: Final = frozenset({"starts_at", "ends_at"})
 _API_NAMES: Final = {"starts_local": "starts_at", "ends_local": "ends_at"}
@@ -81,6 +83,26 @@ def with_code_texts(spec: EventSpec, series: Series, hashes: KeyedHashes) -> Eve
         replace(code, encrypted=code.encrypted or encrypted.get(code.hash)) for code in spec.access_codes
     )
     return replace(spec, access_codes=tuple(codes))
+
+
+def unchanged_refund_offer(spec: EventSpec) -> dict[str, Any]:
+    """Return the part of a patch that keeps the API from offering a new full refund."""
+    return {"full_refund_until": spec.full_refund and format_timestamp(spec.full_refund.until_ms)}
+
+
+def zone_patch(series: Series, cached_event: CachedEvent, zone: str, now_ms: int) -> dict[str, Any]:
+    """Return the silent patch that moves a postponed occurrence's local times and deadlines to `zone`.
+
+    Rescheduling would do the same, but would also end the postponement.
+    """
+    hashes = cached_event.hashes
+    spec = with_code_texts(cached_event.event.spec, series, hashes)
+    if spec.time_zone == zone:
+        return {}
+    remainder = spec.remainder()
+    moved = rescheduled(spec, remainder.starts_local, remainder.ends_local, now_ms, zone=zone)
+    patch: dict[str, Any] = replacing_patch(body_of_spec(spec, hashes), body_of_spec(moved, hashes))
+    return patch | unchanged_refund_offer(spec) | {"notify": False}
 
 
 def changed_fields(series: Series, occurrence: Occurrence, cached_event: CachedEvent) -> dict[str, Any]:

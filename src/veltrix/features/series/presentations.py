@@ -40,7 +40,8 @@ class SeriesPresentationOperations:
         "saveSeriesPresentation",
         "Save the cards and instructions of a series",
         WEBSITE,
-        "All dates show them, except for the fields that were changed for one date. Nobody is notified.",
+        "All dates show them, except for the fields and sections that were changed for one date. An ended "
+        "date shows its holders only its own instructions. Nobody is notified.",
         scope=Scope.WRITE,
         filters_by_event=True,
         upload_max_bytes=limits.PRESENTATION_MAX_BYTES,

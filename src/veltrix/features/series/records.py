@@ -114,6 +114,8 @@ class PassSaleSettings(msgspec.Struct):
     """The `access_codes` and `code_batches`, each with the ticket types it unlocks."""
     memberships: dict[str, str] = {}
     """The id of the membership list that a ticket type requires, by the type's key."""
+    zone: str = ""
+    """The series' time zone; empty if release 1.2.0 or an earlier one stored these settings."""
 
     def pass_membership(self, visit_type_key: str) -> dict[str, Any] | None:
         """Return the `membership` of a pass. A visit needs no proof, so the purchase of the pass does."""

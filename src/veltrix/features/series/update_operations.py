@@ -64,7 +64,7 @@ class LaterDatesIn(msgspec.Struct, forbid_unknown_fields=True):
     """`change` applies the changes of `event` to all later dates; `cancel` cancels it and all later ones.
 
     `open` opens all dates that are drafts, and new ones. If `event` is open, they get its ticket categories
-    and cancellation policy.
+    and cancellation policy. It leaves out the dates in `keep_drafts`.
 
     `patch` changes `event` first, as a merge patch. Then people get one mail about it and the later dates.
     `reschedule` takes its place for a new time: each date then moves as with `rescheduleEvent`.
@@ -87,6 +87,7 @@ class LaterDatesIn(msgspec.Struct, forbid_unknown_fields=True):
     reschedule: RescheduleBody | msgspec.UnsetType = msgspec.UNSET
     keep_donations: bool = False
     all_upcoming: bool = False
+    keep_drafts: Annotated[list[_Id], Meta(max_length=limits.SERIES_DATES_MAX)] = []
 
 
 _EVENT: Final = QueryParam(
@@ -242,7 +243,7 @@ class SeriesUpdateOperations:
             series_id,
             body.event,
             body.what,
-            Inclusion(also=body.also, merge=body.merge),
+            Inclusion(body.also, body.merge, body.keep_drafts if body.what is What.OPEN else []),
             job_key,
             refund=refund_scope if body.refund else None,
             first=first_update,

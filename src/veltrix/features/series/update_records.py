@@ -24,13 +24,15 @@ class What(StrEnum):
     OPEN = "open"
 
 
-class Inclusion(msgspec.Struct):
+class Inclusion(msgspec.Struct, omit_defaults=True):
     """Selects the manually edited occurrences that an update should overwrite."""
 
     also: list[str]
     """The ids of the events that the organizer included explicitly."""
     merge: bool
     """Whether the other edited occurrences get the update too, and keep only their edited values."""
+    keep_drafts: list[str] = []
+    """The ids of the events that an opening leaves out."""
 
 
 class Closure(msgspec.Struct):

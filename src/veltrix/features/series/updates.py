@@ -49,7 +49,9 @@ from veltrix.features.series.occurrence_settings import (
     is_only_rescheduled,
     planned_body,
     shifted_body,
+    unchanged_refund_offer,
     with_code_texts,
+    zone_patch,
 )
 from veltrix.features.series.records import Occurrence, Series, spec_fingerprint
 from veltrix.features.series.schemas import is_manually_edited
@@ -68,7 +70,6 @@ from veltrix.foundation.jobs.runner import FINAL_JOB_STATUSES, Job, JobContext, 
 from veltrix.foundation.jobs.steps import At, NextStep, Step
 from veltrix.foundation.schemas.events import editable_fields
 from veltrix.foundation.schemas.recurrence import LOCAL_TIME_FORMAT, truncate_recurrence
-from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.web.form_merging import replacing_patch
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.ports.access import ApiKey
@@ -331,11 +332,11 @@ class SeriesUpdates:
         params.all_upcoming = all_upcoming
         params.keep_donations = refund == "tickets" or UNSET
         params.full_refund = full_refund and (first is None or first.offers_full_refund)
-        params.occurrences = _select(action, affected, inclusion)
-        if inclusion.merge:
-            params.merged_occurrences = [item.occurrence.number for item in affected]
         if action is not What.CANCEL:
             await self._describe_change(organizer, params, first, inclusion)
+        params.occurrences = _select(params, affected, inclusion)
+        if inclusion.merge:
+            params.merged_occurrences = _select(params, affected, inclusion, with_edited=True)
         if pending:
             params.queued = inclusion
         if first is not None:
@@ -388,6 +389,8 @@ class SeriesUpdates:
         source, cached_event = _source_of(series, params.event), await self._event_cache.latest(params.event)
         spec = cached_event.event.spec
         params.overwritten = inclusion.also
+        if params.what is What.OPEN:  # an opening copies few fields, so other edits remain the source's own
+            params.by_hand = bool(changed_fields(series, source, cached_event).keys() - params.fields)
         if inclusion.merge:
             params.merge_base = first.previous_body if first else planned_body(series, source.at)
         if first and first.rescheduling:
@@ -432,7 +435,7 @@ class SeriesUpdates:
                 record = await self._jobs.records.get(context.organizer, context.id)
                 if record and await self._pending_updates(context.organizer, params.series, record.position):
                     return At(self._clock.now_ms() + _QUEUE_POLL_MS)
-                progress.occurrences = _select(params.what, await self._affected_by(context), params.queued)
+                progress.occurrences = _select(params, await self._affected_by(context), params.queued)
                 job.total = len(params.merged_occurrences or progress.occurrences)
             if (request := params.rescheduling) and not progress.new_times:
                 times = request.starts_at, request.ends_at or ""
@@ -605,6 +608,10 @@ class SeriesUpdates:
             if times := context.progress.new_times.get(occurrence.event):
                 body = msgspec.structs.replace(params.rescheduling, starts_at=times[0], ends_at=times[1])
                 await send("POST", f"{path}/reschedule", body)
+            elif view.event.spec.postponed_ms and (zone := params.rescheduling.time_zone):
+                cached_event = await self._event_cache.latest(occurrence.event)
+                if patch := zone_patch(series, cached_event, zone, self._clock.now_ms()):
+                    await send("PATCH", path, patch)
             return bool(times)
         own = await self._body_of(series, occurrence.event)
         updated = without_own_edits = _updated_fields(context, occurrence.at, own)
@@ -616,8 +623,7 @@ class SeriesUpdates:
             if "form" in patch:
                 patch["form"]["version"] = max(updated["form"]["version"], own["form"]["version"] + 1)
             if params.full_refund is False:  # by default the API offers a full refund when an event moves
-                offer = view.event.spec.full_refund
-                patch["full_refund_until"] = None if offer is None else format_timestamp(offer.until_ms)
+                patch |= unchanged_refund_offer(view.event.spec)
             await send("PATCH", path, patch | (params.announcement or {}))
         # Attendees are notified only of a change that no manual edit of this occurrence has overridden.
         return any(updated[name] == without_own_edits[name] for name in NOTIFIED_FIELDS.intersection(updated))
@@ -663,12 +669,24 @@ def _start_before(event: Event, new_start: str) -> str:
     return moved_from if moved_from and event.spec.starts_local == new_start else event.spec.starts_local
 
 
-def _select(action: What, affected: Sequence[AffectedOccurrence], inclusion: Inclusion) -> list[int]:
-    """The numbers of the occurrences to update."""
+def _select(
+    params: SeriesUpdateParams,
+    affected: Sequence[AffectedOccurrence],
+    inclusion: Inclusion,
+    *,
+    with_edited: bool = False,
+) -> list[int]:
+    """The numbers of the occurrences to update. A postponement is no edit that keeps a wrong time zone."""
+    with_edited |= params.what is What.CANCEL
+    corrects_zone = params.fields == ["time_zone"] or (params.rescheduling and params.rescheduling.time_zone)
     return [
         occurrence.number
-        for occurrence, _, is_edited in affected
-        if action is What.CANCEL or not is_edited or occurrence.event in inclusion.also
+        for occurrence, view, is_edited in affected
+        if occurrence.event not in inclusion.keep_drafts
+        if with_edited
+        or not is_edited
+        or occurrence.event in inclusion.also
+        or (corrects_zone and view.event.spec.postponed_ms)
     ]
 
 

@@ -1,7 +1,7 @@
 """Stores the presentations of events and series: what their pages show, but no business rule reads.
 
-An occurrence of a series shows the series' presentation, except for the fields that were changed for that
-occurrence. A new occurrence therefore needs no record.
+An occurrence of a series shows the series' presentation, except for the fields and sections that were
+changed for that occurrence. A new occurrence therefore needs no record.
 """
 
 from __future__ import annotations
@@ -12,14 +12,16 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.events.event import Event
-from veltrix.domain.values import fields_of
+from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.identifiers import SERIES
+from veltrix.domain.values import fields_of, replace
 from veltrix.foundation.records.cache import FallbackCache
+from veltrix.foundation.records.section_inheritance import SectionEdits
 from veltrix.foundation.records.store import RecordStore
 from veltrix.observability.logging import get_logger
 from veltrix.ports.documents import Documents
 from veltrix.ports.errors import PortError
-from veltrix.ports.presentation import NO_PRESENTATION, Presentation
+from veltrix.ports.presentation import NO_PRESENTATION, Presentation, Section
 from veltrix.ports.system import Clock, Entropy
 
 _log = get_logger("registration")
@@ -28,17 +30,32 @@ _UNREADABLE: Final = Presentation(join_ticket_types=())
 
 
 class StoredPresentation(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`overrides` names the fields in which an occurrence differs from its series."""
+    """The presentation as it was saved. That of an occurrence includes what it inherited at that time."""
 
     presentation: Presentation = NO_PRESENTATION
     overrides: tuple[str, ...] = ()
+    """The fields in which an occurrence differs from its series."""
+    section_edits: SectionEdits | None = None
+    """None in the records of release 1.2.0, in which one changed card overrides all sections."""
+    first_sections: tuple[Section, ...] | None = None
+    """A series' sections before their first change since release 1.2.0; None until that change.
+
+    An occurrence without `section_edits` has edited the sections in which it differs from these.
+    """
+
+    @property
+    def baseline(self) -> tuple[Section, ...]:
+        return self.presentation.sections if self.first_sections is None else self.first_sections
 
     def within(self, series: StoredPresentation) -> Presentation:
         """Return the series' presentation with this occurrence's overrides applied."""
         names = (field.name for field in fields_of(Presentation) if field.stored_name in self.overrides)
-        return msgspec.structs.replace(
-            series.presentation, **{name: getattr(self.presentation, name) for name in names}
-        )
+        values = {name: getattr(self.presentation, name) for name in names}
+        if "sections" in values:
+            own = self.presentation.sections
+            edits = self.section_edits or SectionEdits.between(series.baseline, own)
+            values["sections"] = edits.applied(series.presentation.sections, own)
+        return replace(series.presentation, **values)
 
 
 class PresentationStore:
@@ -53,11 +70,21 @@ class PresentationStore:
         own = await self._cache.get((event.organizer, event.id))
         if event.spec.series is None:
             return own.presentation
-        return own.within(await self._cache.get((event.organizer, event.spec.series.id)))
+        series = await self._cache.get((event.organizer, event.spec.series.id))
+        if event.status is EventStatus.ENDED or event.spec.has_ended(self._clock.now_ms()):
+            # Former attendees must not learn what the series tells later ones, such as a new door code.
+            public = replace(series.presentation, instructions=None, ticket_type_instructions={})
+            series = replace(series, presentation=public)
+        return own.within(series)
 
-    async def find_for_page(self, event: Event) -> Presentation:
-        """Like `find`, but return `_UNREADABLE` if the store fails, because pages must still open."""
+    async def find_for_page(self, event: Event, series: str = "") -> Presentation:
+        """Like `find`, but return `_UNREADABLE` if the store fails, because pages must still open.
+
+        With the id of the event's `series`, return the series' own presentation.
+        """
         try:
+            if series:
+                return (await self._cache.get((event.organizer, series))).presentation
             return await self.find(event)
         except PortError as error:
             _log.warning("branding_not_read", organizer=event.organizer, error=str(error))
@@ -75,8 +102,13 @@ class PresentationStore:
             for field in fields_of(Presentation)
             if getattr(presentation, field.name) != getattr(inherited, field.name)
         )
-        stored = StoredPresentation(presentation, overrides)
-        await self._records.update(organizer, owner, lambda _: stored, self._clock.now_ms(), event=owner)
+        edits = SectionEdits.between(inherited.sections, presentation.sections) if series else None
+
+        def change(stored: StoredPresentation | None) -> StoredPresentation:
+            first_sections = (stored or StoredPresentation()).baseline if owner.startswith(SERIES) else None
+            return StoredPresentation(presentation, overrides, edits, first_sections)
+
+        await self._records.update(organizer, owner, change, self._clock.now_ms(), event=owner)
         self._cache.invalidate((organizer, owner))
 
     async def copy(self, organizer: str, source: str, target: str, series: str = "") -> None:

@@ -1,7 +1,7 @@
 """Keeps the sale of a series' multi-visit passes in line with the series' occurrences.
 
 Passes are sold through a separate event, the sale. It inherits the occurrences' VAT, payment methods,
-questions and access codes, and is open while occurrences are on sale.
+questions, access codes and time zone, and is open while occurrences are on sale.
 
 A sync is a three-way merge. Suppose that the occurrences begin to accept bank transfers. The current settings
 then differ from those of the last sync (`Series.pass_settings`), and a job patches the sale. If the sale's
@@ -59,7 +59,7 @@ from veltrix.foundation.schemas.event_parsing import parse_event_spec
 from veltrix.foundation.schemas.events import EventIn, editable_fields
 from veltrix.foundation.schemas.recurrence import LOCAL_TIME_FORMAT, is_finite
 from veltrix.foundation.web.problems import Problem
-from veltrix.ports.queries import Queries
+from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 
 _ENDLESS_SALE_DURATION: Final = timedelta(days=5 * 365)
@@ -136,7 +136,8 @@ class PassSaleSync:
                     on_sale = True
                     break
         last_start = "" if is_endless else _last_start(series, now_ms)
-        return await self._settings_of(organizer, occurrence_body, last_start, on_sale=on_sale)
+        settings = await self._settings_of(organizer, occurrence_body, last_start, on_sale=on_sale)
+        return msgspec.structs.replace(settings, zone=series.zone)
 
     async def _body_of(self, occurrence: Event) -> dict[str, Any]:
         # `hashes` holds the event's key, which decrypts the texts of its access codes.
@@ -179,7 +180,7 @@ class PassSaleSync:
                 return
         elif view and _is_ending(view.event, self._clock.now_ms()):
             return  # the reaction to the sale's end calls this method again
-        elif _without_wording(settings) == _without_wording(series.pass_settings):
+        elif _without_wording(settings) == _without_wording(_with_zone(series.pass_settings, view, series)):
             return
         digest = blake2b(msgspec.json.encode(settings), digest_size=8).hexdigest()
         api_key = series_api_key(record.document.organizer, record.id)
@@ -203,6 +204,8 @@ class PassSaleSync:
             new_settings = old_settings or new_settings  # an ended sale accepts no changes
         elif view is not None and old_settings is not None:
             patch = await self.build_patch(view.event, old_settings, new_settings)
+            if _with_zone(old_settings, view, series).zone == view.event.spec.time_zone != new_settings.zone:
+                patch = {"time_zone": new_settings.zone} | patch
             path = f"/v1/events/{series.pass_event}"
             membership = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
             # Without an explicit `full_refund_until`, the API may offer buyers a refund for the change.
@@ -469,6 +472,12 @@ def _inherit_codes(settings: PassSaleSettings, occurrence: Mapping[str, Any]) ->
         if unlocked_keys:
             inherited = {field: code[field] for field in _CODE_FIELDS if field in code}
             settings.codes.setdefault(list_name, []).append(inherited | {"categories": sorted(unlocked_keys)})
+
+
+def _with_zone(settings: PassSaleSettings, sale: EventView | None, series: Series) -> PassSaleSettings:
+    """Complete stored settings that name no time zone with the zone that the sale has."""
+    zone = settings.zone or (sale.event.spec.time_zone if sale else series.zone)
+    return msgspec.structs.replace(settings, zone=zone)
 
 
 def _without_wording(settings: PassSaleSettings) -> PassSaleSettings:

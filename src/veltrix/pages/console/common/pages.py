@@ -109,7 +109,9 @@ class Visitor:
         self.organizer_slug = request.page.branding.alias or visit.member.organizer  # for public links
         self.navigation = Navigation(visit.member, self.organizer_slug, request.scope["path"], self.fmt)
         self._header: Header | None = None
-        self._is_series_updating = False
+        self.is_series_updating = False
+        """Whether a background job is changing the dates of the page's series."""
+        self._is_series_busy = False  # also while dates are being created
         self._refused: RefusedForm | None = request.scope.get(_REFUSED_FORM)
         self._submitted = self._refused.fields if self._refused else {}
         self.suspended: Sequence[str] = ()
@@ -148,7 +150,8 @@ class Visitor:
         # A background job may be copying the settings of one occurrence to the rest of the series.
         update_source_event = await running_update(self.console.jobs, self.member.organizer, series_id)
         whole_series = await load_series(self.api, series_id, self.fmt.now_ms, update_source_event)
-        self._is_series_updating = whole_series.is_updating
+        self.is_series_updating = bool(update_source_event)
+        self._is_series_busy = whole_series.is_updating
         self._header = self.navigation.series_header(whole_series)
         return whole_series
 
@@ -217,7 +220,8 @@ class Visitor:
             profile=self.console.sign_ins.profile(self.member),
             navigation=self.navigation,
             whole_series=isinstance(self.api, SeriesAsEventApi),
-            series_updating=self._is_series_updating,
+            series_updating=self.is_series_updating,
+            series_busy=self.is_series_updating or self._is_series_busy,
             standing_notice=None if problem else self._standing_notice(),
             can_save=self.console.can_save(),
             suspended=self.suspended,

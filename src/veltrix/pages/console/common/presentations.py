@@ -42,6 +42,12 @@ class EditedPresentation:
         assert isinstance(response, HttpResponse), "this operation does not stream"
         return cls(visitor, event, response)
 
+    async def inherited(self) -> dict[str, Any]:
+        """Return the presentation of the event's series or, if there is none, the event's own."""
+        if not self.event.series:
+            return self.stored
+        return await self._visitor.api.read(dict[str, Any], presentation_path(self.event.series))
+
     async def save(self) -> None:
         if self.body != self.stored:
             body = merge_patch({}, self.body)  # omits the removed texts and translations

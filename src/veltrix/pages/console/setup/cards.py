@@ -36,24 +36,29 @@ class CardPages(PageGroup):
     @console_page("GET", "/events/{event}/settings/cards", "cardSections", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         edited = await _read(visitor)
+        sections, inherited = edited.stored["sections"], (await edited.inherited())["sections"]
         return visitor.page(
             "card_sections.html",
             event=edited.event,
-            sections=edited.stored["sections"],
+            sections=sections,
+            inherited={section["key"]: section for section in inherited},
+            removed=[section for section in inherited if not _find(sections, section["key"])],
             images=image_path(edited.event.organizer, ""),
             limits=limits,
         )
 
     @console_form("/events/{event}/settings/cards", "arrangeCards", Scope.WRITE)
     async def arrange(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Remove a card or a section, or move it up."""
+        """Remove a card or a section, move it up, or give a date's section the value of its series."""
         edited = await _read(visitor)
         entries = edited.body["sections"]
         entry = _find(entries, fields.get("section"))
         if "card" in fields:
             entries = entry.get("cards", [])
             entry = _find(entries, fields["card"])
-        if entry:
+        if fields.get("action") == "inherit":
+            _inherit(edited.body["sections"], (await edited.inherited())["sections"], fields.get("section"))
+        elif entry:
             index = entries.index(entry)
             del entries[index]
             if fields.get("action") != "remove":
@@ -133,6 +138,18 @@ def _find_or_add(entries: list[_Entry], key: str | None) -> _Entry:
     if not _find(entries, key):
         entries.append({"key": key})
     return _find(entries, key)
+
+
+def _inherit(sections: list[_Entry], inherited: list[_Entry], key: str | None) -> None:
+    """Replace a section with that of the series. A removed one returns after its predecessors there."""
+    if not (section := _find(inherited, key)):
+        return
+    if own := _find(sections, key):
+        own.update(section)
+        return
+    earlier_keys = {earlier["key"] for earlier in inherited[: inherited.index(section)]}
+    positions = (position for position, own in enumerate(sections, 1) if own["key"] in earlier_keys)
+    sections.insert(max(positions, default=0), section)
 
 
 def _list_page(visitor: Visitor) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Any, Final
@@ -12,8 +13,10 @@ from veltrix.domain.events.times import is_reached
 from veltrix.domain.rescheduling import time_between
 from veltrix.domain.validation.event import check_period
 from veltrix.features.events.copies import (
+    body_with_days,
     copy_request_body,
     moved_body,
+    planned_days,
     without_cancellations,
 )
 from veltrix.features.organizers.branding import BrandingIn, BrandingOut
@@ -58,7 +61,9 @@ class CopyPages(PageGroup):
         """
         event = await read_event(visitor)
         now_ms = visitor.fmt.now_ms
-        fields = _suggested_times(event, now_ms) | {"title": event.title.values[event.title.default]}
+        fields = _suggested_times(event, await _planned_days(visitor), now_ms) | {
+            "title": event.title.values[event.title.default]
+        }
         if not is_reached(event.end, now_ms):
             fields["messages"] = "1"
         return await self._page(visitor, event, fields)
@@ -67,8 +72,9 @@ class CopyPages(PageGroup):
     async def copy(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Create a draft like this event, and show its checklist."""
         event = await read_event(visitor)
+        days = await _planned_days(visitor)
         # If the member did not edit the suggested end, the copy lasts as long as the original.
-        if fields.get("ends") == _suggested_times(event, visitor.fmt.now_ms)["ends"]:
+        if fields.get("ends") == _suggested_times(event, days, visitor.fmt.now_ms)["ends"]:
             with suppress(ValueError, OverflowError):
                 begins = datetime.fromisoformat(fields.get("begins", ""))
                 ends = begins + time_between(event.starts_at, event.ends_at)
@@ -77,7 +83,7 @@ class CopyPages(PageGroup):
             return await self._page(visitor, event, fields, invalid_body(), faults)
         key = fields.get("key", "")
         try:
-            body = copy_of(event, fields)
+            body = copy_of(event, days, fields)
             if review := await review_translations(visitor, event, fields, body):
                 return review
             body["title"] = merge_patch({}, body["title"])  # omits the removed translations
@@ -118,10 +124,15 @@ class CopyPages(PageGroup):
         )  # fmt: skip
 
 
-def _suggested_times(event: EventOut, now_ms: int) -> Fields:
+async def _planned_days(visitor: Visitor) -> list[Day]:
+    view = await visitor.console.queries.event(visitor.event_id)
+    return planned_days(view.event.spec) if view else []
+
+
+def _suggested_times(event: EventOut, days: Sequence[Day], now_ms: int) -> Fields:
     if event.undated:
         return {"begins": "", "ends": ""}
-    starts, ends = next_times((event.days[0] if event.days else event).starts_at, event.ends_at, now_ms)
+    starts, ends = next_times(days[0].starts_local if days else event.starts_at, event.ends_at, now_ms)
     return {"begins": f"{starts:%Y-%m-%dT%H:%M}", "ends": f"{ends:%Y-%m-%dT%H:%M}"}
 
 
@@ -136,8 +147,8 @@ def next_times(starts_at: str, ends_at: str, now_ms: int) -> tuple[datetime, dat
     return starts, ends
 
 
-def copy_of(event: EventOut, fields: Fields) -> dict[str, Any]:
-    """Build the request body for the copy. Raises `Problem`.
+def copy_of(event: EventOut, days: Sequence[Day], fields: Fields) -> dict[str, Any]:
+    """Build the request body for the copy, with the planned `days`. Raises `Problem`.
 
     An access code whose text cannot be read back from the API is omitted, unless the member retyped it in the
     form.
@@ -149,6 +160,7 @@ def copy_of(event: EventOut, fields: Fields) -> dict[str, Any]:
     if not event.days:
         raise_first_fault(check_period("", Day("", times["starts_at"], times["ends_at"]), event.time_zone))
     try:
+        body = body_with_days(body, days) if days else body
         body = moved_body(body, times["starts_at"], None if event.days else times["ends_at"])
     except (ValueError, OverflowError, TypeError):
         raise invalid_body(

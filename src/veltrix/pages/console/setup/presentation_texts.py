@@ -6,7 +6,7 @@ hybrid event, a checkbox `join/<key>` that gives the type's holders the link for
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
@@ -37,16 +37,24 @@ class PresentationTextPages(PageGroup):
     @console_form("/events/{event}/settings/texts/{part}", "savePresentationText", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         form = await _read_form(visitor)
+        settings_page = f"/console/events/{visitor.event_id}/settings"
         with on_problem(form.render, fields):
+            if fields.get("action") == "inherit":
+                form.edited.body |= form.inherited
+                await form.edited.save()
+                return visitor.redirect(settings_page, "saved")
             form.apply(fields)
-            return await form.edited.review_and_save(fields, f"/console/events/{visitor.event_id}/settings")
+            return await form.edited.review_and_save(fields, settings_page)
 
 
 class _TextForm:
     """The dialog's form for the presentation text `name`: its current values, and how edits are applied."""
 
-    def __init__(self, edited: EditedPresentation, name: str) -> None:
+    def __init__(self, edited: EditedPresentation, name: str, inherited: dict[str, Any]) -> None:
         self.edited = edited
+        parts = (name, _TYPE_INSTRUCTIONS) if name == "instructions" else (name,)
+        self.inherited = {part: inherited[part] for part in parts if inherited[part] != edited.stored[part]}
+        """The series' texts in which this date differs."""
         self._name = name
         stepped_types = ticket_types(edited.event) if name == "instructions" else []
         # A ticket type's settings are stored on its last price step.
@@ -73,7 +81,13 @@ class _TextForm:
 
     def render(self, submitted: Fields, problem: Problem | None = None) -> HttpResponse:
         return self.edited.dialog(
-            "presentation_text.html", self._current, submitted, problem, name=self._name, types=self._types
+            "presentation_text.html",
+            self._current,
+            submitted,
+            problem,
+            name=self._name,
+            types=self._types,
+            is_edited=bool(self.inherited),
         )
 
     def apply(self, submitted: Fields) -> None:
@@ -95,4 +109,5 @@ class _TextForm:
 async def _read_form(visitor: Visitor) -> _TextForm:
     if (name := visitor.request.params["part"]) not in TEXT_FIELDS:
         raise Problem("not_found")
-    return _TextForm(await EditedPresentation.read(visitor, await read_event(visitor)), name)
+    edited = await EditedPresentation.read(visitor, await read_event(visitor))
+    return _TextForm(edited, name, await edited.inherited())

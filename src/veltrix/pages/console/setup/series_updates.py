@@ -2,7 +2,8 @@
 
 The field `what` selects the action: "change", "cancel" or "open". The organizer first sees a preview of the
 affected occurrences, which the API calls `dates`. Occurrences that were edited individually are listed apart
-(`by_hand`), each with a checkbox `also.<event id>` that opens it too, or overwrites its edits.
+(`by_hand`), each with a checkbox `also.<event id>` that overwrites its edits or, for an opening, is
+ticked unless the occurrence should stay a draft.
 """
 
 from __future__ import annotations
@@ -96,19 +97,24 @@ class LaterDatePages(PageGroup):
 
 async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpResponse:
     """Start the submitted action and redirect to the series. Raises `Problem`."""
-    included_dates = checked_keys(fields, _INCLUDE_PREFIX)
+    action = _requested_action(fields)
     refund = bool(fields.get("refund"))
     body = {
         "event": fields.get("event", ""),
-        "what": _requested_action(fields),
-        "also": included_dates,
+        "what": action,
+        "also": checked_keys(fields, _INCLUDE_PREFIX) if action == "change" else [],
+        "keep_drafts": [
+            name.removeprefix(_INCLUDE_PREFIX)
+            for name, value in fields.items()
+            if name.startswith(_INCLUDE_PREFIX) and not value
+        ],
         "refund": refund,
         "keep_donations": fields.get("refund") == "tickets",
         "full_refund": bool(fields.get("full_refund", True)),
-        "merge": _requested_action(fields) == "change",
+        "merge": action != "cancel",
     }
     await visitor.api.post(f"/v1/series/{series}/changes", body, key=fields.get("key", ""))
-    return visitor.redirect(f"/console/series/{series}", f"later_{body['what']}")
+    return visitor.redirect(f"/console/series/{series}", f"later_{action}")
 
 
 async def refund_totals(visitor: Visitor, dates: list[SeriesDateOut]) -> RefundTotals:

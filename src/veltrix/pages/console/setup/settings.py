@@ -310,6 +310,8 @@ async def _next_confirmation(
     affected = [
         occurrence for occurrence in including_this.dates if occurrence.event == event.id
     ] + later.dates
+    if visitor.is_series_updating:  # a date that is just being updated looks edited
+        affected, later.by_hand = affected + later.by_hand, []
     preview = {
         "new": describe_patch(visitor, event_json(event), patch.body),
         "dates": affected,

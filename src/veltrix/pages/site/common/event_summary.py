@@ -59,6 +59,12 @@ def remote_times(spec: EventSpec, fmt: Formatter) -> RemoteTimes | None:
     return RemoteTimes(spec.time_zone, fmt.zone(first, spec.time_zone, *later), periods)
 
 
+def with_zone(when: str, spec: EventSpec, fmt: Formatter) -> str:
+    """Add the time zone to a formatted time of the event, if attendees may be elsewhere."""
+    remote = remote_times(spec, fmt)
+    return f"{when} · {remote.zone_name}" if remote else when
+
+
 class ProgrammeDay(NamedTuple):
     """One day of an event's programme."""
 

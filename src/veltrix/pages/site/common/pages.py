@@ -338,8 +338,13 @@ class Pages:
     async def load_event_branding(self, request: HttpRequest, event: Event) -> None:
         await self.load_branding(request, event.organizer, event.id)
 
-    async def presentation(self, event: Event) -> Presentation:
-        return await self._presentations.find_for_page(event)
+    async def picture(self, event: Event) -> str:
+        """The URL of the event's uploaded picture; empty if there is none."""
+        return (await self._brandings.find(event.organizer, event.id)).picture
+
+    async def presentation(self, event: Event, series: str = "") -> Presentation:
+        """Return the event's presentation or, with the id of its `series`, that of the series."""
+        return await self._presentations.find_for_page(event, series)
 
     async def holder_details(self, request: HttpRequest, access: RegistrationAccess) -> HolderDetails:
         """Return the parts of the presentation that the reader's tickets entitle the reader to see."""

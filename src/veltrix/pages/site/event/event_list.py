@@ -10,10 +10,10 @@ have been drafts until then; calendar apps remove what is no longer in the feed.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import icalendar
 from markupsafe import Markup
@@ -21,6 +21,8 @@ from markupsafe import Markup
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus, Text
 from veltrix.domain.identifiers import EVENT, is_id
+from veltrix.domain.values import replace
+from veltrix.features.events.copies import spec_of_body
 from veltrix.features.organizers.websites import WebsiteOperations
 from veltrix.features.series.occurrence_generator import public_occurrences
 from veltrix.features.series.records import template_title
@@ -46,7 +48,7 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.referral_links import url_referral
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.pages.site.common.cover_images import cover_svg, event_cover
-from veltrix.pages.site.common.event_summary import event_venue
+from veltrix.pages.site.common.event_summary import event_venue, with_zone
 from veltrix.pages.site.common.event_view import event_view
 from veltrix.pages.site.common.page_cache import RenderedPage
 from veltrix.pages.site.common.pages import Pages
@@ -74,6 +76,7 @@ class SeriesListRow(NamedTuple):
     """The number of upcoming occurrences."""
     starts: str
     """The local start time of the next occurrence; empty if all are postponed."""
+    template: Mapping[str, Any]
 
 
 class ListedEvent(NamedTuple):
@@ -201,7 +204,7 @@ class PublicEventListPages:
             starts=event.spec.planned_start,
             url=f"/e/{branding.alias or event.organizer}/{event.spec.slug}",
             title=page_view.title,
-            when=when,
+            when=with_zone(when, event.spec, fmt),
             place=event_venue(event.spec, fmt.language).title,
             note=(page_view.closed or page_view.opens or note).removesuffix("."),
             picture=branding.picture,
@@ -211,13 +214,17 @@ class PublicEventListPages:
     def _series_card(self, request: HttpRequest, series: SeriesListRow) -> ListedEvent:
         fmt = self._pages.formatter(request)
         branding = request.page.branding
+        when = postponed_text(fmt.language)
+        if series.starts:
+            next_date = replace(
+                spec_of_body(series.template), starts_local=series.starts, ends_local=series.starts
+            )
+            when = with_zone(fmt.when(series.starts, "UTC", short=True), next_date, fmt)
         return ListedEvent(
             starts=series.starts,
             url=series.url,
             title=series.title,
-            when=fmt.when(series.starts, "UTC", short=True)
-            if series.starts
-            else postponed_text(fmt.language),
+            when=when,
             place="",
             note=texts(fmt.language, "pages")["series_dates"].format(count=series.dates),
             picture=branding.picture,
@@ -343,7 +350,9 @@ class PublicEventListPages:
                     (occurrence.starts for occurrence in upcoming if not occurrence.undated), default=""
                 )
                 path = series_path(request.page.branding.alias or organizer, record.id, record.value.slug)
-                rows.append(SeriesListRow(record.id, path, title, len(upcoming), starts))
+                rows.append(
+                    SeriesListRow(record.id, path, title, len(upcoming), starts, record.value.template)
+                )
         return rows
 
     async def _listed_events(self, organizer: str) -> list[EventView]:

@@ -55,19 +55,25 @@ def event_head(
 
 def series_head(
     url: str,
+    featured: Event,
     occurrences: Sequence[tuple[Event, EventPageView]],
     language: str,
     branding: Branding,
     links: Links,
 ) -> EventHead:
-    """Return the metadata of a series page. Title, description and image come from the first occurrence."""
+    """Return the metadata of a series page. `featured` is an occurrence with the series' texts."""
     events = [
         _json_ld(event, view, language, links.named_page(event, branding.alias))
         for event, view in occurrences
     ]
-    data = {"@type": "EventSeries", "url": url, "subEvent": events}
-    data |= {name: events[0][name] for name in ("name", "startDate", "location") if name in events[0]}
-    return _head(occurrences[0][0], data, language, branding, links)
+    data = {
+        "@type": "EventSeries",
+        "name": featured.spec.title.best(language),
+        "url": url,
+        "subEvent": events,
+    }
+    data |= {name: events[0][name] for name in ("startDate", "location") if name in events[0]}
+    return _head(featured, data, language, branding, links)
 
 
 def _head(event: Event, data: dict[str, Any], language: str, branding: Branding, links: Links) -> EventHead:

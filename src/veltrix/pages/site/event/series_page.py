@@ -22,6 +22,7 @@ from veltrix.domain.identifiers import SERIES
 from veltrix.domain.money.pricing import AppliedCode, TicketChoice, first_step, quote
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.passes import NO_DATES_LEFT, DateShortage, last_valid_day
+from veltrix.domain.values import replace
 from veltrix.features.series.occurrence_generator import (
     active_occurrences,
     public_occurrences,
@@ -43,7 +44,7 @@ from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.foundation.web.url_repair import lenient_query
 from veltrix.pages.site.common.cover_images import cover_svg
 from veltrix.pages.site.common.event_summary import RemoteTimes, remote_times
-from veltrix.pages.site.common.event_view import EventPageView, event_view
+from veltrix.pages.site.common.event_view import event_view
 from veltrix.pages.site.common.month_calendar import month_calendar, requested_month
 from veltrix.pages.site.common.page_cache import RenderedPage
 from veltrix.pages.site.common.pages import Pages, forces_light_theme
@@ -86,6 +87,7 @@ class OccurrenceView(NamedTuple):
     venue: str
     remote: RemoteTimes | None
     """The times of an online event, for display in the visitor's time zone."""
+    picture: str = ""
 
 
 class CourseView(NamedTuple):
@@ -93,7 +95,7 @@ class CourseView(NamedTuple):
 
     dates: list[OccurrenceView]
     irregular: bool
-    """Whether the occurrences differ in time or venue."""
+    """Whether the occurrences differ in time, venue or title."""
     prices: list[tuple[str, str]]
     """The title of each ticket type, with its price for the whole course."""
 
@@ -134,11 +136,12 @@ class SeriesPages:
         now_ms = self._clock.now_ms()
         upcoming = [occurrence for occurrence in public_occurrences(series, now_ms) if not occurrence.undated]
         next_events = await self._next_occurrences(upcoming, only_free=not series.only_together)
-        # The first of these occurrences supplies the branding, texts and tickets of the page.
+        # The first of these occurrences supplies the tickets of the page.
         featured = next_events or [await self._last_occurrence(series)]
-        await self._pages.load_branding(request, organizer, featured[0].event.id)
-        presentation = await self._pages.presentation(featured[0].event)
-        event, language = self._pages.translated(request, featured[0].event), self._pages.language(request)
+        await self._pages.load_branding(request, organizer, series_id)
+        presentation = await self._pages.presentation(featured[0].event, series_id)
+        event = self._pages.translated(request, with_series_texts(featured[0].event, series))
+        language = self._pages.language(request)
         page_view = event_view(event, language, now_ms, featured[0].pools, featured[0].waiting)
         course = (
             await self.course_occurrences(await self.bookable_occurrences(organizer, series_id))
@@ -148,20 +151,17 @@ class SeriesPages:
         page_path = series_path(request.page.branding.alias or organizer, series_id, series.slug)
         feed_url = self._links.file(f"/e/{request.page.branding.alias or organizer}/{series_id}/calendar.ics")
         course_state = await self._course_state(series, course)
-        next_rows = [
-            self._occurrence_view(request, event_state, course_state)
-            for event_state in featured[:_NEXT_SHOWN_MAX]
-        ]
+        shown = featured[:_NEXT_SHOWN_MAX]
+        next_rows = [await self._listed_view(request, view, course_state) for view in shown]
         # A series with only a few upcoming occurrences lists them all instead of showing a calendar.
         short_list = await self._short_list(request, upcoming, course_state) if next_events else []
         response = self._pages.page(
             request,
             "series.html",
             referral=url_referral(request.scope),
-            event=with_series_title(page_view, series, featured, language),
-            titles_differ=titles_differ(featured, language),
+            event=page_view,
             tickets=page_view.on_sale or [ticket for ticket in page_view.tickets if not ticket.locked][:1],
-            head=self._head(request, self._links.file(page_path), featured[:_NEXT_SHOWN_MAX]),
+            head=self._head(request, self._links.file(page_path), event, shown),
             rule=_describe(series, upcoming, language),
             time=common_value([row.time for row in next_rows]),
             venue=common_value([row.venue for row in next_rows]),
@@ -195,7 +195,12 @@ class SeriesPages:
         if len(upcoming) > limits.SERIES_LISTED_DATES_MAX:
             return []
         views = [await self.published(occurrence) for occurrence in upcoming]
-        return [self._occurrence_view(request, view, course_state) for view in views if view]
+        return [await self._listed_view(request, view, course_state) for view in views if view]
+
+    async def _listed_view(self, request: HttpRequest, view: EventView, course_state: str) -> OccurrenceView:
+        """Like `_occurrence_view`, with the occurrence's picture."""
+        row = self._occurrence_view(request, view, course_state)
+        return row._replace(picture=await self._pages.picture(view.event))
 
     async def _postponed(
         self, request: HttpRequest, series: Series, course_state: str
@@ -218,14 +223,14 @@ class SeriesPages:
             "shortage": shortage,
         }
 
-    def _head(self, request: HttpRequest, url: str, views: Sequence[EventView]) -> EventHead:
+    def _head(self, request: HttpRequest, url: str, featured: Event, views: Sequence[EventView]) -> EventHead:
         language = self._pages.language(request)
         now_ms = self._clock.now_ms()
         occurrences = []
         for view in views:
             event = self._pages.translated(request, view.event)
             occurrences.append((event, event_view(event, language, now_ms, view.pools, view.waiting)))
-        return series_head(url, occurrences, language, request.page.branding, self._links)
+        return series_head(url, featured, occurrences, language, request.page.branding, self._links)
 
     async def _calendar_context(
         self,
@@ -416,7 +421,7 @@ class SeriesPages:
         rows = [self._occurrence_view(request, occurrence, "free") for occurrence in occurrences]
         return CourseView(
             rows,
-            len({(row.time, row.venue) for row in rows}) > 1,
+            len({(row.time, row.venue, row.title) for row in rows}) > 1,
             [(ticket.title, course_price(ticket, without_code, fmt)) for ticket in page_view.on_sale],
         )
 
@@ -508,7 +513,7 @@ class SeriesPages:
             fmt.when(spec.starts_ms(), zone, ends, short=True),
             note,
             bookable,
-            spec.title.best(language),
+            spec.title.best(*self._pages.preferred_languages(request)),
             venue_name,
             remote_times(spec, fmt),
         )
@@ -538,17 +543,12 @@ def _date_shortage(sale: EventSpec, series: Series, now_ms: int) -> DateShortage
     return DateShortage(len(dates)) if is_too_few and is_finite(series.calendar, series.zone) else None
 
 
-def titles_differ(occurrences: Sequence[EventView], language: str) -> bool:
-    return len({occurrence.event.spec.title.best(language) for occurrence in occurrences}) > 1
-
-
-def with_series_title(
-    page_view: EventPageView, series: Series, occurrences: Sequence[EventView], language: str
-) -> EventPageView:
-    """Replace the page's title with the series' title if the occurrences have different titles."""
-    if not titles_differ(occurrences, language):
-        return page_view
-    return page_view._replace(title=Text(**template_title(series.template)).best(language))
+def with_series_texts(occurrence: Event, series: Series) -> Event:
+    """Return an occurrence with the title and description of its series."""
+    description = series.template.get("description")
+    title = Text(**template_title(series.template))
+    spec = replace(occurrence.spec, title=title, description=Text(**description) if description else None)
+    return replace(occurrence, spec=spec)
 
 
 def common_value(values: Sequence[str]) -> str:

@@ -37,6 +37,7 @@ from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.formats.texts import texts
 from veltrix.foundation.web.problem_codes import problem_text
+from veltrix.pages.site.common.event_summary import RemoteTimes, remote_times
 from veltrix.pages.site.common.event_view import EventPageView
 from veltrix.pages.site.common.forms import (
     QUANTITY_PREFIX,
@@ -85,6 +86,7 @@ class DateRow(NamedTuple):
     free: int
     """The number of free seats."""
     is_chosen: bool
+    remote: RemoteTimes | None
 
 
 def combined_view(offers: Sequence[DateOffer], now_ms: int) -> EventView:
@@ -343,6 +345,7 @@ class Basket(Checkout):
             text,
             view.places.bookable,
             is_chosen,
+            remote_times(view.event.spec, self._fmt),
         )
 
 

@@ -62,7 +62,7 @@ from veltrix.pages.site.event.reservations import next_idempotency_key
 from veltrix.pages.site.event.seat_selection import checkout_map
 from veltrix.pages.site.event.series_page import (
     SeriesPages,
-    with_series_title,
+    with_series_texts,
 )
 from veltrix.pages.site.registration.registration_page import RegistrationRenderer
 from veltrix.pages.site.series.basket import (
@@ -311,10 +311,8 @@ class BookingPages:
         series = await self._series_pages.find(
             view.event.organizer, await self._series_pages.id_in_path(request)
         )
-        page = offered_page(
-            context, self._pages.translated(request, view.event), view, values, code_check.applied, fmt
-        )
-        page = with_series_title(page, series, bookable, fmt.language)
+        event = self._pages.translated(request, with_series_texts(view.event, series))
+        page = offered_page(context, event, view, values, code_check.applied, fmt)
         basket = Basket(
             view,
             page,

@@ -10,6 +10,7 @@ from veltrix.features.series.rebooking.offers import Rebookings, entry_times, ha
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.foundation.web.url_repair import lenient_query
+from veltrix.pages.site.common.event_summary import with_zone
 from veltrix.pages.site.common.month_calendar import MonthCalendar, month_calendar, requested_month
 from veltrix.pages.site.common.slot_picker import SlotGroup, SlotPicker
 from veltrix.ports.queries import EventView
@@ -80,7 +81,9 @@ def _offered(view: EventView, registration: Registration, fmt: Formatter) -> Off
     title_and_venue = " · ".join(text.best(fmt.language) for text in (spec.title, spec.venue) if text)
     has_slots = any(ticket.slot for ticket in registration.tickets())
     when = fmt.day(*start, weekday=True) if has_slots else fmt.when(*start)
-    return OfferedDate(view.event.id, when, fmt.time(*start), view.places.bookable, title_and_venue)
+    return OfferedDate(
+        view.event.id, with_zone(when, spec, fmt), fmt.time(*start), view.places.bookable, title_and_venue
+    )
 
 
 def _slot_groups(view: EventView, registration: Registration, fmt: Formatter) -> list[SlotGroup]:

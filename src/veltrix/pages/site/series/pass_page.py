@@ -64,6 +64,7 @@ from veltrix.foundation.web.operations import html_page
 from veltrix.foundation.web.problems import Problem, invalid_body
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.foundation.web.url_repair import lenient_query
+from veltrix.pages.site.common.event_summary import with_zone
 from veltrix.pages.site.common.pages import Pages
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
@@ -301,9 +302,8 @@ class PassSections:
         registration = await self._passes.visits.holder_ticket(record.value, visit_pass)
         link = "" if registration is None else self._signer.link(registration.id, registration.holder)
         entry_slot = find_slot(spec, registration.tickets(with_ended=True)[0].slot) if registration else None
-        return BookedVisit(
-            fmt.when(entry_slot.starts_ms if entry_slot else spec.starts_ms(), spec.time_zone), link
-        )
+        when = fmt.when(entry_slot.starts_ms if entry_slot else spec.starts_ms(), spec.time_zone)
+        return BookedVisit(with_zone(when, spec, fmt), link)
 
 
 class PassPages:
@@ -437,7 +437,9 @@ def _offered_occurrence(view: EventView, type_key: str, fmt: Formatter) -> Booka
     spec = view.event.spec
     start = spec.starts_ms(), spec.time_zone
     when = fmt.day(*start, weekday=True) if type_key in spec.timed_ticket_types else fmt.when(*start)
-    return BookableOccurrence(view.event.id, when, min(free_seats_for(view, type_key), view.places.bookable))
+    return BookableOccurrence(
+        view.event.id, with_zone(when, spec, fmt), min(free_seats_for(view, type_key), view.places.bookable)
+    )
 
 
 def _offers_withdrawal(event: Event, visit_pass: Registration, now_ms: int) -> bool:

@@ -23,6 +23,7 @@ from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.operations import html_page
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse
+from veltrix.pages.site.common.event_summary import with_zone
 from veltrix.pages.site.common.pages import Pages
 from veltrix.pages.site.common.slot_fields import slot_request
 from veltrix.pages.site.common.slot_picker import SlotPicker
@@ -129,7 +130,7 @@ class VisitPages:
             {},
             problem,
             link=access.link,
-            when=fmt.day(spec.starts_ms(), spec.time_zone, weekday=True),
+            when=with_zone(fmt.day(spec.starts_ms(), spec.time_zone, weekday=True), spec, fmt),
             sent=hidden_fields,
             entries=entry_times,
             appointments=appointments,

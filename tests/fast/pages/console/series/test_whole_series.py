@@ -185,6 +185,33 @@ async def test_pages_show_what_was_saved_while_dates_are_updated(monkeypatch, st
             assert "€120 for 4 dates" in page and "data-refresh" not in page
 
 
+async def test_previews_wait_while_dates_are_updated_and_other_pages_say_so(monkeypatch):
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
+        first = await platform.open_event(**FIRST_DATE_TIMES)
+        series = await create_weekly_series(platform, event=first, open=False)
+        draft = (await fetch_dates(platform, series))[1]["event"]
+        released = block_method(monkeypatch, SeriesUpdates, "_update_series")
+        change = {"event": draft, "patch": {"venue": "The old mill"}}
+        (await platform.organizer.post(f"/v1/series/{series}/changes", json=change)).raise_for_status()
+        previews = [
+            f"/console/series/{series}/later?what=open&event={first}",
+            f"/console/events/{draft}/opening?all=1",
+        ]
+        others = [
+            f"/console/events/{owner}/{tab}" for owner in (series, draft) for tab in ("settings", "tickets")
+        ]
+        pages = [await ada.open(path) for path in (*previews, *others)]
+        released.set()
+        for page in pages:
+            assert page.count("still being updated") == 1
+            assert "go on sale" not in page and "edited separately" not in page
+        await wait_for_series(platform, series)
+        for path in previews:
+            page = await ada.open(path)
+            assert "5 dates go on sale" in page and "still being updated" not in page
+
+
 async def test_a_new_course_has_one_price_and_asks_for_its_days():
     """The fields for individual dates stay hidden until a date is added."""
     async with running_console() as (_, _, sign_in):

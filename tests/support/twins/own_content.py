@@ -1,0 +1,86 @@
+"""The twin in which one date of a series has its own title and speaker."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from tests.support.money_stories.player import Player, Setup
+from tests.support.money_stories.snapshot import Json
+from tests.support.released.stored import ExpectedChange
+from tests.support.twins.installation import Installation
+
+_TITLE, _SPEAKER = "Evening", "Host"
+_OWN = "Grace"
+"""The word that the date adds to the series' title and speaker."""
+
+
+def _section(key: str, *names: str) -> Json:
+    return {
+        "key": key,
+        "title": key,
+        "cards": [{"key": f"card-{n}", "name": name} for n, name in enumerate(names)],
+    }
+
+
+class LikeItsSeries(Installation):
+    """Saves the second date as it is, and follows its story with every kind of change to the series."""
+
+    addition = ""
+
+    def adapted(self, setup: Setup) -> Setup:
+        if setup.kind != "event":
+            return setup
+        return replace(setup, kind="pass", has_days=False, admission="", is_gala=False)
+
+    async def after_set_up(self, player: Player) -> None:
+        self._series = f"/v1/series/{(await player.read(f'/v1/events/{player.events[0].id}'))['series']}"
+        sponsors, date = _section("sponsors", "Acme"), f"/v1/events/{player.occurrences[1].id}"
+        shared = {"sections": [_section("speakers", _SPEAKER), sponsors], "instructions": "Code 1111"}
+        await player.request_ok("PUT", f"{self._series}/presentation", shared)
+        own = shared | {"sections": [_section("speakers", _SPEAKER + self.addition), sponsors]}
+        await player.request_ok("PUT", f"{date}/presentation", own)
+        # The metadata gives both installations a new version of the event, and is no edit.
+        await player.request_ok("PATCH", date, {"title": _TITLE + self.addition, "metadata": {"step": "1"}})
+        await player.settle()
+
+    async def after_story(self, player: Player) -> None:
+        player.narrate("The series gets a sponsor, partners and other instructions.")
+        sections = [
+            _section("partners", "Port"),
+            _section("speakers", _SPEAKER),
+            _section("sponsors", "Acme", "Beta"),
+        ]
+        await player.request_ok(
+            "PUT", f"{self._series}/presentation", {"sections": sections, "instructions": "Code 2222"}
+        )
+        source = await player.read(f"/v1/events/{player.occurrences[-1].id}")
+        dearer = [
+            kind | {"price": {"amount_minor": kind["price"]["amount_minor"] + 100}}
+            for kind in source["categories"]
+        ]
+        for change in (
+            {"patch": {"description": "With music", "venue": "The old mill"}},
+            {"patch": {"categories": dearer, "reminders": [3]}},
+            {"reschedule": {"starts_at": f"{source['starts_at'][:10]}T20:00", "time_zone": "Europe/Lisbon"}},
+        ):
+            player.narrate(f"The organizer changes all dates: {', '.join(*change.values())}.")
+            body = change | {"event": source["id"], "merge": True, "all_upcoming": True}
+            await player.attempt(None, f"{self._series}/changes", body)
+            await player.settle()
+        for date in player.occurrences:
+            await player.read(f"/v1/events/{date.id}/presentation")
+            await player.transport.request("GET", f"/e/{date.id}", {}, b"")
+        await player.refresh_snapshot()
+        await player.open_links()
+
+
+class WithOwnContent(LikeItsSeries):
+    addition = f" {_OWN}"
+
+
+def without_own_content(text: str) -> str:
+    return re.sub(rf"(\s|%20|\+|-){_OWN}", "", text, flags=re.IGNORECASE)
+
+
+MAY_DIFFER: tuple[ExpectedChange, ...] = ()
