@@ -112,6 +112,7 @@ class Since:
     CLOSED_PERIODS: Final = 16  # cancelling several dates need not end their series
     NAME_EXPIRY: Final = 16
     NEWS: Final = 16  # messages without an event, and their category of mail
+    SERIES_TEXTS: Final = 16  # an update of a series can bring texts that its source event does not get
     CONSENT_WORDINGS: Final = 16  # every process asks each wording of a question in a booking
     REFERRALS: Final = 16  # an order has a referral, and keeps its date of sale
     OVERTAKING: Final = 16  # an organizer can admit a party ahead of the waitlist

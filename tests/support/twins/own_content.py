@@ -8,9 +8,10 @@ from dataclasses import replace
 from tests.support.money_stories.player import Player, Setup
 from tests.support.money_stories.snapshot import Json
 from tests.support.released.stored import ExpectedChange
+from tests.support.twins.comparison import MISSING
 from tests.support.twins.installation import Installation
 
-_TITLE, _SPEAKER = "Evening", "Host"
+_TITLE, _SPEAKER = "Evening", "Our Host"
 _OWN = "Grace"
 """The word that the date adds to the series' title and speaker."""
 
@@ -24,7 +25,7 @@ def _section(key: str, *names: str) -> Json:
 
 
 class LikeItsSeries(Installation):
-    """Saves the second date as it is, and follows its story with every kind of change to the series."""
+    """Saves the last date as it is, and follows its story with every kind of change to the series."""
 
     addition = ""
 
@@ -35,10 +36,10 @@ class LikeItsSeries(Installation):
 
     async def after_set_up(self, player: Player) -> None:
         self._series = f"/v1/series/{(await player.read(f'/v1/events/{player.events[0].id}'))['series']}"
-        sponsors, date = _section("sponsors", "Acme"), f"/v1/events/{player.occurrences[1].id}"
+        sponsors, date = _section("sponsors", "Acme"), f"/v1/events/{player.occurrences[-1].id}"
         shared = {"sections": [_section("speakers", _SPEAKER), sponsors], "instructions": "Code 1111"}
         await player.request_ok("PUT", f"{self._series}/presentation", shared)
-        own = shared | {"sections": [_section("speakers", _SPEAKER + self.addition), sponsors]}
+        own = shared | {"sections": [_section("speakers", f"Our{self.addition} Host"), sponsors]}
         await player.request_ok("PUT", f"{date}/presentation", own)
         # The metadata gives both installations a new version of the event, and is no edit.
         await player.request_ok("PATCH", date, {"title": _TITLE + self.addition, "metadata": {"step": "1"}})
@@ -54,7 +55,7 @@ class LikeItsSeries(Installation):
         await player.request_ok(
             "PUT", f"{self._series}/presentation", {"sections": sections, "instructions": "Code 2222"}
         )
-        source = await player.read(f"/v1/events/{player.occurrences[-1].id}")
+        source = await player.read(f"/v1/events/{player.occurrences[1].id}")
         dearer = [
             kind | {"price": {"amount_minor": kind["price"]["amount_minor"] + 100}}
             for kind in source["categories"]
@@ -83,4 +84,29 @@ def without_own_content(text: str) -> str:
     return re.sub(rf"(\s|%20|\+|-){_OWN}", "", text, flags=re.IGNORECASE)
 
 
-MAY_DIFFER: tuple[ExpectedChange, ...] = ()
+MAY_DIFFER = (
+    ExpectedChange(
+        "These logs name the changed field.",
+        field=r"body\.(items\[\]\.)?data\.reason",
+        before="metadata",
+        today="title,metadata",
+    ),
+    ExpectedChange(
+        "A job lists only the unedited dates here, although it merges its change into the others too.",
+        field=r"body\.(items\[\]\.)?order\.dates\[\]",
+        today=MISSING,
+    ),
+    ExpectedChange("The date counts as edited.", field=r"body\.items\[\]\.by_hand", today=True),
+    ExpectedChange("The preview of a change lists edits.", r"end: GET /v1/series/[^/]+/changes\?.*"),
+    ExpectedChange(
+        "The console marks the date, and offers to apply its edit to later dates.",
+        r"end: GET /console/series/[^/?]+(\?when=upcoming|/later\?.*)? #\d+",
+        before=MISSING,
+    ),
+    ExpectedChange(
+        "Public lists of dates add the date's own title, which the mask shortens to that of the series.",
+        today=_TITLE,
+        before=MISSING,
+    ),
+    ExpectedChange("That title follows a separator.", field=r"body\.Next dates\[\]", inserted=" ·"),
+)

@@ -23,7 +23,7 @@ from veltrix.foundation.schemas.draws import editable_draw
 from veltrix.foundation.schemas.event_parsing import parse_event_spec
 from veltrix.foundation.schemas.events import EventIn, event_out
 
-_TRANSIENT_HASHES: Final = KeyedHashes(bytes(32))
+TRANSIENT_HASHES: Final = KeyedHashes(bytes(32))
 """Lets access code texts pass from a request through `EventSpec` and back. Its hashes are not stored."""
 _OMITTED_IF_UNSET: Final = ("draw", "join_url", "needs_approval", "quantity_discounts", "unpaid_limit")
 """Fields that are omitted unless used, because a series stores the body and earlier releases reject
@@ -77,13 +77,13 @@ def copy_request_body(
     return body | reset_fields | {"code_batches": batches, "access_codes": access_codes}
 
 
-def spec_of_body(body: Mapping[str, Any], hashes: KeyedHashes = _TRANSIENT_HASHES) -> EventSpec:
+def spec_of_body(body: Mapping[str, Any], hashes: KeyedHashes = TRANSIENT_HASHES) -> EventSpec:
     """Parse a request body that was made from a valid event."""
     return parse_event_spec(msgspec.convert(body, EventIn, strict=False), hashes)[0]
 
 
 def body_of_spec(
-    spec: EventSpec, hashes: KeyedHashes = _TRANSIENT_HASHES, codes: Mapping[str, str] = MappingProxyType({})
+    spec: EventSpec, hashes: KeyedHashes = TRANSIENT_HASHES, codes: Mapping[str, str] = MappingProxyType({})
 ) -> dict[str, Any]:
     """Return the request body that creates an event with these settings."""
     event = Event(id="", organizer="", spec=spec, hash_key="", created_ms=0, changed_ms=0)

@@ -10,17 +10,23 @@ from typing import Any, Final
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.rescheduling import rescheduled, shifted_times, time_between
 from veltrix.domain.slots.spanning import extended_to_first_slot, extended_to_last_slot
+from veltrix.domain.validation.event import check_spec
 from veltrix.domain.values import fields_of, replace
-from veltrix.features.events.copies import body_of_spec, moved_copy, spec_of_body
+from veltrix.features.events.copies import TRANSIENT_HASHES, body_of_spec, moved_copy, spec_of_body
 from veltrix.features.series.records import Occurrence, Series
 from veltrix.formats.encoding.encryption import KeyedHashes
 from veltrix.formats.formatting.sanitizing import sanitize_line
 from veltrix.foundation.commands.event_cache import CachedEvent
-from veltrix.foundation.schemas.events import editable_fields
+from veltrix.foundation.schemas.event_parsing import faults_in_body, parse_event_spec
+from veltrix.foundation.schemas.events import EventIn, editable_fields
 from veltrix.foundation.schemas.registration_responses import format_timestamp
-from veltrix.foundation.web.form_merging import replacing_patch
+from veltrix.foundation.web.form_merging import merge_patch, replacing_patch
+from veltrix.foundation.web.problems import invalid_body
+from veltrix.foundation.web.requests import convert_body
 
 TIME_FIELDS: Final = frozenset({"starts_at", "ends_at"})
+SERIES_TEXTS: Final = ("title", "description")
+"""The fields that the page of a series shows as its own."""
 _API_NAMES: Final = {"starts_local": "starts_at", "ends_local": "ends_at"}
 _PER_OCCURRENCE_FIELDS: Final = (
     "slug",
@@ -103,6 +109,16 @@ def zone_patch(series: Series, cached_event: CachedEvent, zone: str, now_ms: int
     moved = rescheduled(spec, remainder.starts_local, remainder.ends_local, now_ms, zone=zone)
     patch: dict[str, Any] = replacing_patch(body_of_spec(spec, hashes), body_of_spec(moved, hashes))
     return patch | unchanged_refund_offer(spec) | {"notify": False}
+
+
+def patched_texts(series: Series, patch: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the template's values of the patch's fields after the patch. Raises `Problem`."""
+    body = convert_body(merge_patch(series.template, patch), EventIn)
+    spec, faults = parse_event_spec(body, TRANSIENT_HASHES)
+    if faults := faults or faults_in_body(check_spec(spec), body):
+        raise invalid_body(*faults)
+    patched = body_of_spec(spec)
+    return {name: patched.get(name) for name in patch}
 
 
 def changed_fields(series: Series, occurrence: Occurrence, cached_event: CachedEvent) -> dict[str, Any]:

@@ -15,7 +15,7 @@ from msgspec import Meta
 
 from veltrix.domain import limits
 from veltrix.domain.identifiers import EVENT, is_id
-from veltrix.domain.rules_versions import Fix
+from veltrix.domain.rules_versions import Fix, Since
 from veltrix.features.bulk.job_operations import JobOut, job_created
 from veltrix.features.events.operations import EVENT_CHANGE_ERRORS
 from veltrix.features.rescheduling.operations import RescheduleOperations
@@ -74,7 +74,8 @@ class LaterDatesIn(msgspec.Struct, forbid_unknown_fields=True):
 
     With `merge`, all individually edited dates are included, and keep only the values that were edited.
     `all_upcoming` includes the upcoming dates before `event`, and refuses a `hall` that would take a sold
-    seat from any date.
+    seat from any date. With `keep_own_texts`, a title or description in `patch` is that of the series, and
+    `event` keeps its own.
     """
 
     event: _Id  # the occurrence from which the update starts
@@ -87,6 +88,7 @@ class LaterDatesIn(msgspec.Struct, forbid_unknown_fields=True):
     reschedule: RescheduleBody | msgspec.UnsetType = msgspec.UNSET
     keep_donations: bool = False
     all_upcoming: bool = False
+    keep_own_texts: bool = False
     keep_drafts: Annotated[list[_Id], Meta(max_length=limits.SERIES_DATES_MAX)] = []
 
 
@@ -231,11 +233,19 @@ class SeriesUpdateOperations:
         if body.keep_donations:
             # A series belongs to no partition, so partition 0 stands for the deployment's rules version.
             await self._gateway.require_rules(0, Fix.UNIFORM_RETURNS.since)
+        if body.keep_own_texts:
+            await self._gateway.require_rules(0, Since.SERIES_TEXTS)
         if not job_id and (change := body.reschedule or body.patch) is not None:
             if body.all_upcoming and body.patch and isinstance(hall := body.patch.get("hall"), str):
                 await self.updates.check_hall(key.organizer, series_id, body.event, hall)
             first_update = await self.updates.update_first(
-                key, series_id, body.event, change, idempotency_key, request.language
+                key,
+                series_id,
+                body.event,
+                change,
+                idempotency_key,
+                request.language,
+                keeps_own_texts=body.keep_own_texts,
             )
         refund_scope: Literal["tickets", "everything"] = "tickets" if body.keep_donations else "everything"
         job_id = job_id or await self.updates.start(

@@ -107,6 +107,8 @@ class SeriesUpdateParams(msgspec.Struct, omit_defaults=True):
     """Whether the update also covers the upcoming occurrences before the source event."""
     closure: Closure | None = None
     """Set if the cancellation covers only a period, so that the series goes on."""
+    series_texts: dict[str, Any] = {}
+    """The new values of those `fields` in which the source event keeps a text of its own."""
 
 
 class SeriesUpdateProgress(msgspec.Struct, omit_defaults=True):

@@ -43,10 +43,12 @@ from veltrix.features.series.occurrence_generator import (
     upcoming_occurrences,
 )
 from veltrix.features.series.occurrence_settings import (
+    SERIES_TEXTS,
     TIME_FIELDS,
     SeriesMove,
     changed_fields,
     is_only_rescheduled,
+    patched_texts,
     planned_body,
     shifted_body,
     unchanged_refund_offer,
@@ -107,6 +109,7 @@ class FirstOccurrenceUpdate(NamedTuple):
     announcement: dict[str, Any]
     previous_body: dict[str, Any]
     rescheduling: RescheduleBody | None
+    series_texts: dict[str, Any]
 
 
 async def running_update(jobs: JobRunner, organizer: str, series_id: str) -> str:
@@ -257,6 +260,8 @@ class SeriesUpdates:
         change: dict[str, Any] | RescheduleBody,
         dedup_key: str,
         language: str,
+        *,
+        keeps_own_texts: bool = False,
     ) -> FirstOccurrenceUpdate:
         """Patch or reschedule one occurrence, without notifying attendees yet. Raises `Problem`."""
         series = (await self._store.find(key.organizer, series_id)).value
@@ -270,6 +275,11 @@ class SeriesUpdates:
         context = JobContext(key.organizer, dedup_key, event, job, None, None, self._jobs.create_throttle())
         membership = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
         previous_body = await self._body_of(series, event)
+        series_texts = {}
+        if keeps_own_texts and isinstance(change, dict):
+            series_texts = await self._series_texts(key.organizer, series_id, event, change)
+            change = {name: value for name, value in change.items() if name not in series_texts}
+            previous_body |= {name: series.template.get(name) for name in series_texts}
         rescheduling = change if isinstance(change, RescheduleBody) else None
         method, action = ("POST", "/reschedule") if rescheduling else ("PATCH", "")
         await self._requests.send(
@@ -286,13 +296,24 @@ class SeriesUpdates:
             name: patch[name] for name in ("change_note", "notify") if name in patch
         }
         return FirstOccurrenceUpdate(
-            fields=changed_names,
+            fields=changed_names.union(series_texts),
             previous_start=_start_before(view.event, rescheduling.starts_at if rescheduling else ""),
             offers_full_refund="full_refund_until" not in patch,
             announcement=announcement,
             previous_body=previous_body,
             rescheduling=rescheduling,
+            series_texts=series_texts,
         )
+
+    async def _series_texts(
+        self, organizer: str, series_id: str, event: str, patch: Mapping[str, Any]
+    ) -> dict[str, Any]:
+        """Apply to the series' texts the parts of a patch for which `event` has texts of its own."""
+        copied = _copied_fields(await self._pending_updates(organizer, series_id), event)
+        series = (await self._store.find(organizer, series_id)).value
+        edited = changed_fields(series, _source_of(series, event), await self._event_cache.latest(event))
+        names = (edited.keys() - copied) & patch.keys() & set(SERIES_TEXTS)
+        return patched_texts(series, {name: patch[name] for name in names}) if names else {}
 
     async def _body_of(self, series: Series, event: str) -> dict[str, Any]:
         """Return an occurrence's request body, with the texts of codes, whose ids differ in each event."""
@@ -320,8 +341,10 @@ class SeriesUpdates:
             organizer, series_id, event, action, all_upcoming=all_upcoming
         )
         # Differences that neither this update nor a pending one copies leave the source manually edited.
-        uncopied_fields = set(old_values) - (frozenset() if first is None else first.fields)
-        uncopied_fields -= {name for update in pending if update.event == event for name in update.fields}
+        uncopied_fields = set(old_values) - (
+            first.fields.difference(first.series_texts) if first else frozenset()
+        )
+        uncopied_fields -= _copied_fields(pending, event)
         if first is not None:
             old_values = {name: old for name, old in old_values.items() if name in first.fields}
         elif action is What.CHANGE and not old_values:
@@ -343,6 +366,7 @@ class SeriesUpdates:
             params.previous_starts = {event: first.previous_start}
             params.notify = bool(NOTIFIED_FIELDS & first.fields or first.rescheduling)
             params.by_hand = bool(uncopied_fields)
+            params.series_texts = first.series_texts
             params.announcement = first.announcement or UNSET
         if "categories" in old_values and (await self._event_cache.latest(event)).event.vat.last_change_kept:
             params.announcement = (params.announcement or {}) | {"keep_sold_vat": True}
@@ -516,7 +540,7 @@ class SeriesUpdates:
         view = await self._queries.event(params.event)
         if source is None or view is None:
             raise Problem("unknown_event")
-        progress.source_fields = await self._body_of(series, params.event)
+        progress.source_fields = await self._body_of(series, params.event) | params.series_texts
         progress.source_at = source.at
 
         def change(current: Series) -> Series:
@@ -661,6 +685,12 @@ def _source_of(series: Series, event: str) -> Occurrence:
     if (source := series.occurrence_of(event)) is None:
         raise invalid_body(FieldFault("/event", "no_date"))
     return source
+
+
+def _copied_fields(updates: Sequence[SeriesUpdateParams], event: str) -> set[str]:
+    """Return the fields that these updates copy from `event` to its series."""
+    from_event = (update for update in updates if update.event == event)
+    return {name for update in from_event for name in update.fields if name not in update.series_texts}
 
 
 def _start_before(event: Event, new_start: str) -> str:

@@ -26,7 +26,7 @@ from veltrix.ports.presentation import Card, Presentation, Section
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
 NEW_YORK = "America/New_York"
-TICKET = {"key": "std", "title": "Ticket", "pools": ["main"]}
+TICKET = {"key": "std", "title": "Ticket"}
 
 
 def sections(**names_by_key):
@@ -167,14 +167,47 @@ async def test_the_series_page_shows_its_own_content_and_what_sets_a_date_apart(
         assert shown.count(image.json()["id"]) == 1 and image.json()["id"] in shown.split("next-dates")[1]
 
 
+async def test_the_texts_of_a_series_can_be_edited_when_every_date_has_its_own():
+    async with running_console() as (platform, _, sign_in):
+        series, dates = await webinars(platform)
+        for date in dates:
+            await date.call("PATCH", title="Storage")
+        await dates[0].call("PATCH", description="Only storage.")
+        browser, path = await sign_in(), f"/console/events/{series}/settings/details"
+        form = form_of(await browser.open(path))
+        assert (form["title"], form["description"]) == ("Talks", "All talks.")
+        await browser.send(form | {"title": "x" * 1000})
+        assert browser.page.status_code == 422
+        await browser.send(form | {"title": "Data Talks", "description": "All about data."})
+        await wait_for_series(platform, series)
+        form = form_of(await browser.open(path))
+        assert (form["title"], form["description"]) == ("Data Talks", "All about data.")
+        events = [await date.call("GET") for date in dates[:2]]
+        assert [
+            (event["title"]["values"]["en"], event["description"]["values"]["en"]) for event in events
+        ] == [
+            ("Storage", "Only storage."),
+            ("Storage", "All about data."),
+        ]
+        assert all(date["by_hand"] for date in await fetch_dates(platform, series))
+
+
+async def test_an_edited_date_that_moved_with_its_series_is_not_marked_as_moved():
+    async with running_console() as (platform, _, sign_in):
+        series, (first, second, *_) = await webinars(platform)
+        await second.call("PATCH", title="Storage")
+        await change_all(platform, series, first, reschedule={"starts_at": "2031-03-18T20:00"}, merge=True)
+        listed = await (await sign_in()).open(f"/console/series/{series}")
+        assert re.findall(r">(edited|moved)<", listed) == ["edited"]
+
+
 async def test_the_first_date_follows_the_branding_of_its_series():
     async with running_console() as (platform, _, sign_in):
         series, (first, *_) = await webinars(platform)
         await first.call("PATCH", title="Storage")
-        browser = await sign_in()
-        await browser.send(
-            form_of(await browser.open(f"/console/events/{series}/branding")) | {"colour": "#aa3300"}
-        )
+        browser, path = await sign_in(), f"/console/events/{series}/branding"
+        form = form_of(await browser.open(path)) | {"colour": "#aa3300"}
+        await browser.client.post(path, data=form, files={"logo": ("", b"")})
         assert (await first.call("GET", "/branding"))["colour"] == "#aa3300"
 
 

@@ -405,6 +405,7 @@ async def _act_on_series(visitor: Visitor) -> bool:
             console.brandings,
             whole_series,
             whole_series.model,
+            has_series_texts=await console.has_rules(whole_series.model.id, Since.SERIES_TEXTS),
         )
     return whole_series.model is not None
 

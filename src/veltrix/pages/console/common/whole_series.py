@@ -16,8 +16,10 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.features.registrations.summaries import EventSummary, TicketTotals
+from veltrix.features.series.occurrence_settings import SERIES_TEXTS
 from veltrix.features.series.recurrence_text import describe_recurrence, shift_recurrence
 from veltrix.features.series.schemas import SeriesDateOut, SeriesDatePage, SeriesOut, recurrence_of
+from veltrix.features.series.update_operations import LaterDates
 from veltrix.formats.formatting.formats import local_datetime
 from veltrix.foundation.records.brandings import BrandingStore, StoredBranding
 from veltrix.foundation.schemas.events import EventOut
@@ -54,6 +56,8 @@ class WholeSeries:
     """The current local time in the series' time zone."""
     is_updating: bool
     """Whether a background job is creating or changing occurrences."""
+    is_model_edited: bool
+    """Whether the model has edits that no running update copies to the series."""
 
     @property
     def path(self) -> str:
@@ -114,9 +118,9 @@ async def load_series(api: MemberApi, series_id: str, now_ms: int, source: str) 
     model = (
         None if model_occurrence is None else await api.read(EventOut, f"/v1/events/{model_occurrence.event}")
     )
-    return WholeSeries(
-        series, upcoming, model, now, is_updating=bool(source) or are_being_created(series, upcoming)
-    )
+    is_edited = model_occurrence is not None and model_occurrence.by_hand and model_occurrence.event != source
+    is_updating = bool(source) or are_being_created(series, upcoming)
+    return WholeSeries(series, upcoming, model, now, is_updating, is_model_edited=is_edited)
 
 
 def are_being_created(series: SeriesOut, dates: Sequence[SeriesDateOut]) -> bool:
@@ -137,11 +141,15 @@ class SeriesAsEventApi(MemberApi):
         brandings: BrandingStore,
         whole_series: WholeSeries,
         model: EventOut,
+        *,
+        has_series_texts: bool,
     ) -> None:
         super().__init__(router, member, request)
         self._brandings = brandings
         self._whole_series = whole_series
         self.model = model
+        self._has_series_texts = has_series_texts
+        """Whether the rules version lets the series' texts change without those of the model."""
         self._alias_path = f"/v1/events/{whole_series.series.id}"
 
     async def _json(
@@ -160,7 +168,9 @@ class SeriesAsEventApi(MemberApi):
             return await self._json("GET", path)
         response = await super()._json(method, path, body, key=key, query=query, headers=headers)
         if path == self._alias_path:
-            return response | {"id": self._whole_series.series.id, "series": None}
+            return (
+                response | await self._series_texts() | {"id": self._whole_series.series.id, "series": None}
+            )
         if path == f"{self._alias_path}/summary":
             return response | await self._totals()
         if (method, path) == ("PUT", f"{self._alias_path}/branding"):
@@ -189,7 +199,15 @@ class SeriesAsEventApi(MemberApi):
         if version is not None and version != f'"{current.version}"':  # `version` is an If-Match header
             raise Problem("precondition_failed")
         body = {"event": self.model.id, "patch": patch, "merge": True, "all_upcoming": True}
+        body["keep_own_texts"] = self._has_series_texts
         await self.post(f"{self._whole_series.api_path}/changes", body, key=key)
+
+    async def _series_texts(self) -> dict[str, Any]:
+        """Return the series' title and description, where the model has others."""
+        if not (self._has_series_texts and self._whole_series.is_model_edited):
+            return {}
+        edits = await self.read(LaterDates, f"{self._whole_series.api_path}/changes", event=self.model.id)
+        return {name: edits.before[name] for name in SERIES_TEXTS if name in edits.before}
 
     async def _totals(self) -> dict[str, Any]:
         """Return the summary fields for the whole series.

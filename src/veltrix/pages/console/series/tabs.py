@@ -23,7 +23,7 @@ from veltrix.features.series.schemas import SeriesDateOut, SeriesDatePage
 from veltrix.features.tasks.operations import SearchResult
 from veltrix.formats.formatting.locales import format_month
 from veltrix.foundation.schemas.events import EventOut
-from veltrix.foundation.schemas.recurrence import parse_day
+from veltrix.foundation.schemas.recurrence import parse_day, shift_local_time
 from veltrix.foundation.schemas.registration_responses import RegistrationOut
 from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.events import uses_test_payments
@@ -320,7 +320,9 @@ def _badges(visitor: Visitor, whole_series: WholeSeries, occurrence: SeriesDateO
         yield Badge(words["update_refused"], "bad")
     # `by_hand` marks an occurrence that was edited individually.
     if occurrence.by_hand and not (whole_series.is_updating or occurrence.undated):
-        yield Badge(words["by_hand" if occurrence.starts_at == occurrence.planned_at else "moved"], "plain")
+        series_shift = timedelta(minutes=whole_series.series.moved_minutes)
+        regular_starts = occurrence.planned_at, shift_local_time(occurrence.planned_at, series_shift)
+        yield Badge(words["by_hand" if occurrence.starts_at in regular_starts else "moved"], "plain")
 
 
 def _menu(
