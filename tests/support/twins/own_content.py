@@ -97,16 +97,29 @@ MAY_DIFFER = (
         today=MISSING,
     ),
     ExpectedChange("The date counts as edited.", field=r"body\.items\[\]\.by_hand", today=True),
-    ExpectedChange("The preview of a change lists edits.", r"end: GET /v1/series/[^/]+/changes\?.*"),
+    ExpectedChange(
+        "The preview of a change lists edits.",
+        r"end: GET /(v1/series/[^/]+/changes|console/series/[^/]+/later)\?.*",
+    ),
     ExpectedChange(
         "The console marks the date, and offers to apply its edit to later dates.",
-        r"end: GET /console/series/[^/?]+(\?when=upcoming|/later\?.*)? #\d+",
+        r"end: GET /console/series/[^/?]+(\?when=upcoming)? #\d+",
         before=MISSING,
     ),
     ExpectedChange(
         "Public lists of dates add the date's own title, which the mask shortens to that of the series.",
         today=_TITLE,
         before=MISSING,
+    ),
+    ExpectedChange(
+        "The chart names the other dates by their titles once those differ.",
+        field=r"body\.Places taken over time\[\]",
+        today=lambda text: text.startswith(_TITLE),
+    ),
+    ExpectedChange(
+        "A page is compared heading by heading, so two dates' parts are one only under the same title.",
+        r"end: GET /console/people/person/data\?.*",
+        rf"body\.{_TITLE}\[\]",
     ),
     ExpectedChange("That title follows a separator.", field=r"body\.Next dates\[\]", inserted=" ·"),
 )

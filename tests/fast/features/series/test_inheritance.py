@@ -122,7 +122,7 @@ async def test_cards_stored_by_1_2_0_stay_and_then_follow_by_section():
     async with running_platform() as platform:
         series, (_, date, *_) = await webinars(platform)
         hosts, sponsors = stored_section("hosts", "Hal"), stored_section("sponsors", "Acme")
-        records = platform.service.foundation.presentations._records
+        records = platform.service.foundation.stores.presentations._records
         for owner, stored in (
             (series, StoredPresentation(Presentation((hosts, stored_section("speakers", "Ann"), sponsors)))),
             (
@@ -199,6 +199,15 @@ async def test_an_edited_date_that_moved_with_its_series_is_not_marked_as_moved(
         await change_all(platform, series, first, reschedule={"starts_at": "2031-03-18T20:00"}, merge=True)
         listed = await (await sign_in()).open(f"/console/series/{series}")
         assert re.findall(r">(edited|moved)<", listed) == ["edited"]
+
+
+async def test_a_date_with_its_own_title_is_compared_with_its_series():
+    async with running_console() as (platform, _, sign_in):
+        _, (first, second, *_) = await webinars(platform)
+        await second.call("PATCH", title="Storage")
+        for date in (first, second):
+            await date.order()
+        assert "beside=none" in await (await sign_in()).open(second.console)
 
 
 async def test_the_first_date_follows_the_branding_of_its_series():

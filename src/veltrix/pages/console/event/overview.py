@@ -388,7 +388,7 @@ def _comparison_event(visitor: Visitor, event: EventOut, choices: list[EventOut]
     """Return the earlier event to compare sales with.
 
     This is the event in the `beside` parameter or the cookie or, by default, the latest event of the same
-    name.
+    series or name.
     """
     chosen = visitor.query.get("beside") or cookies_of(visitor.request).get(_COMPARISON_COOKIE, "")
     if chosen == _NO_COMPARISON:
@@ -396,7 +396,8 @@ def _comparison_event(visitor: Visitor, event: EventOut, choices: list[EventOut]
     same_name_events = (
         choice
         for choice in choices
-        if _title_without_year(choice, visitor) == _title_without_year(event, visitor)
+        if (event.series and choice.series == event.series)
+        or _title_without_year(choice, visitor) == _title_without_year(event, visitor)
     )
     return next((choice for choice in choices if choice.id == chosen), next(same_name_events, None))
 
