@@ -9,8 +9,10 @@ from __future__ import annotations
 import pytest
 
 from tests.support.console.in_browser import check_page, served_console
+from tests.support.meetups import MEETUP, SPEAKERS, png
 from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.platform import EVENT, new_idempotency_key
+from tests.support.rescheduling import EventClient
 from tests.support.series.date_changes import fetch_registration
 from tests.support.series.passes import buy_pass
 from tests.support.series.series import create_weekly_series, fetch_dates
@@ -83,3 +85,32 @@ async def test_date_preview_updates_while_the_repeat_rule_is_edited(tab):
         (series,) = (await platform.organizer.get("/v1/series")).json()["items"]
         assert (series["rule"], series["without"]) == ("FREQ=DAILY;COUNT=10", ["2031-03-19T19:00"])
         await tab.open("about:blank")
+
+
+async def test_a_date_with_its_own_content_fits_a_phone_and_can_return_to_its_series(tab):
+    async with served_console() as (platform, url, sign_in_link):
+        await tab.emulate(width=320, dark=False, language="en")
+        await tab.open(sign_in_link)
+        await tab.follow("Sign in")
+        event = await platform.open_event(**TIMES | MEETUP)
+        hosts = SPEAKERS | {"key": "hosts", "title": "Hosts"}
+        first = EventClient(platform, event)
+        await first.call("PUT", "/presentation", sections=[SPEAKERS, hosts], instructions="Ring twice.")
+        series = await create_weekly_series(platform, event=event)
+        image = await platform.organizer.post(
+            "/v1/images?use=picture", content=png(size=(800, 400)), headers={"content-type": "image/png"}
+        )
+        await first.call("PUT", "/branding", picture=image.json()["id"])
+        await first.call("PATCH", title="How to pay less for storage")
+        await first.call(
+            "PUT", "/presentation", sections=[SPEAKERS | {"title": "Guests"}], instructions="Knock."
+        )
+        for path in (f"/e/acme/{series}", f"/e/acme/{series}/dates"):
+            await tab.open(url + path)
+            await check_page(tab)
+        for part in ("cards", "cards", "texts/instructions"):
+            await tab.open(f"{url}{first.console}/settings/{part}")
+            await check_page(tab)
+            await tab.tap("Follow the series again", leaves=True)
+        shared = await platform.organizer.get(f"/v1/series/{series}/presentation")
+        assert await first.call("GET", "/presentation") == shared.json()
