@@ -168,8 +168,8 @@ def service_time(spec: EventSpec, registration: Registration, *, from_joining: b
         remaining_days = spec.coming_days(joined_ms) if spec.prorated else ()
         tickets = registration.tickets()
         kept_days = [day for day in spec.scheduled_days() if any(ticket.keeps(day) for ticket in tickets)]
-        last = kept_days[-1] if kept_days and registration.ends_early() else spec
-        return (remaining_days[0] if remaining_days else spec).starts_local, last.ends_local
+        last_period = kept_days[-1] if kept_days and registration.ends_early() else spec
+        return (remaining_days[0] if remaining_days else spec).starts_local, last_period.ends_local
     first_and_last_ms = (_pass_purchase_ms(registration), valid_until_ms(spec, registration) - 1)
     first, last = (_local_date(at_ms, spec.time_zone).isoformat() for at_ms in first_and_last_ms)
     return first, last

@@ -185,17 +185,6 @@ class Console:
     ) -> None:
         provider = base.identity_provider
         console = _console_pages(base, sign_ins, jobs)
-        devices = Devices(console, base.event_cache, door)
-        # Helpers are the door staff who check attendees in with their own devices.
-        helpers = HelperPages(
-            console,
-            base.ports.queries,
-            base.links,
-            base.event_cache,
-            base.stores.payment_accounts,
-            devices,
-            Scanner(base.ports.queries, devices),
-        )
         mails = _sign_in_mails(base, sign_ins, mailer)
         passkeys = _passkeys(base, sign_ins)
         identities = Identities(
@@ -226,15 +215,32 @@ class Console:
             OverviewPages(console, base.event_cache),
             PersonPages(console, base.ports.queries),
             AddPersonPages(console, base.ports.queries),
-            DoorPages(console, base.event_cache, devices, helpers),
-            ClassListPages(console, base.event_cache),
-            helpers,
-            BoxOfficePages(console, base.ports.queries, base.links, base.stores.payment_accounts, devices),
+            *_door_pages(base, console, door),
             *([] if openid is None else [openid]),
             CopyPages(console, copier, base.stores.presentations),
             SavedMailPages(console, base.notification),
             *(pages(console) for pages in _PAGES),
         ]
+
+
+def _door_pages(base: Foundation, console: ConsolePages, door: DoorAccess) -> list[object]:
+    devices = Devices(console, base.event_cache, door)
+    # Helpers are the door staff who check attendees in with their own devices.
+    helpers = HelperPages(
+        console,
+        base.ports.queries,
+        base.links,
+        base.event_cache,
+        base.stores.payment_accounts,
+        devices,
+        Scanner(base.ports.queries, devices),
+    )
+    return [
+        DoorPages(console, base.event_cache, devices, helpers),
+        ClassListPages(console, base.event_cache),
+        helpers,
+        BoxOfficePages(console, base.ports.queries, base.links, base.stores.payment_accounts, devices),
+    ]
 
 
 def _passkeys(base: Foundation, sign_ins: SignIns) -> Passkeys:
