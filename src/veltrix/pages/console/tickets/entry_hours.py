@@ -32,7 +32,9 @@ class EntryHourPages(PageGroup):
         fields: Fields = {}
         for ticket_type in timed_ticket_types(event):
             if hours := ticket_type.last.entry_hours:
-                fields |= {f"from.{ticket_type.key}": hours.starts, f"until.{ticket_type.key}": hours.ends}
+                # An empty field stands for midnight.
+                for bound, clock in zip(_BOUNDS, (hours.starts, hours.ends), strict=True):
+                    fields[f"{bound}.{ticket_type.key}"] = "" if clock == _MIDNIGHT else clock
         return await _dialog(visitor, event, fields)
 
     @console_form("/events/{event}/slots/hours", "changeEntryHours", Scope.WRITE)
@@ -40,10 +42,11 @@ class EntryHourPages(PageGroup):
         event = await read_event(visitor)
         bodies = {body["key"]: body for body in msgspec.to_builtins(event.ticket_types)}
         for ticket_type in timed_ticket_types(event):
-            typed = {bound: fields.get(f"{bound}.{ticket_type.key}", "").strip() for bound in _BOUNDS}
-            hours = {bound: clock or _MIDNIGHT for bound, clock in typed.items()}
+            hours = {
+                bound: fields.get(f"{bound}.{ticket_type.key}", "").strip() or _MIDNIGHT for bound in _BOUNDS
+            }
             for key in ticket_type.keys:
-                bodies[key]["entry_hours"] = hours if any(typed.values()) else None
+                bodies[key]["entry_hours"] = None if set(hours.values()) == {_MIDNIGHT} else hours
         with on_problem(_dialog, visitor, event, fields):
             await patch_event(visitor, event, {"categories": list(bodies.values())}, fields)
         return visitor.redirect(f"/console/events/{event.id}/slots", "saved")
