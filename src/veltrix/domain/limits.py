@@ -204,6 +204,15 @@ MEMBERSHIPS_PER_LIST_MAX: Final = 100_000  # including those that are over
 MEMBERSHIPS_PER_ADDRESS_MAX: Final = 100
 MEMBERSHIP_IMPORT_LISTED_MAX: Final = 200  # people that an import names for each result
 
+# -- followers, and people who wait for a sale ---------------------------------------------------
+SIGN_UPS_MAX: Final = 200_000  # roughly; of an organization's followers, and of one event's sale alerts
+SIGN_UP_LINK_DAYS: Final = 7  # afterwards nothing is left of an address that was not confirmed
+SIGN_UP_NETWORK_INTERVAL_S: Final = 60  # between sign-ups, by network and organizer
+SIGN_UP_NETWORK_BURST: Final = 30
+SIGN_UP_MAIL_PERCENT: Final = 10  # of what a mail account may send in a day
+SALE_ALERT_LEAD_MS: Final = 15 * 60_000  # between the last mail and the opening of the sale
+SALE_ALERT_CHECK_MS: Final = 60_000  # how soon the mails follow a change of the sale
+
 # -- a registration ------------------------------------------------------------------------------
 TICKETS_PER_PERSON_MAX: Final = 1_000_000
 TICKETS_PER_REGISTRATION_MAX: Final = 50
@@ -395,6 +404,7 @@ SERIES_PAGE_FRESH_S: Final = 1.0
 CHECKOUT_VIEW_FRESH_S: Final = 1.0
 """The maximum age of the free-seat counts shown in the second checkout step."""
 EVENT_LIST_FRESH_S: Final = 5.0
+EVENT_LIST_WITHOUT_SEARCH_MAX: Final = 8  # a longer public list has a search
 PAGES_CACHED: Final = 200
 EVENTS_PRELOADED_MAX: Final = 500  # the open events that end first
 

@@ -110,6 +110,7 @@ class Since:
     MEMBERSHIPS: Final = 16  # membership lists, and ticket types that require one
     CERTIFICATES: Final = 16  # a print design can release certificates and require a number of days
     CLOSED_PERIODS: Final = 16  # cancelling several dates need not end their series
+    FOLLOWERS: Final = 16  # and people who wait for a sale
     NAME_EXPIRY: Final = 16
     NEWS: Final = 16  # messages without an event, and their category of mail
     SERIES_TEXTS: Final = 16  # an update of a series can bring texts that its source event does not get

@@ -16,6 +16,7 @@ from tests.support.api.walking import with_stripe
 from tests.support.console.browsing import mails
 from tests.support.draws import open_draw
 from tests.support.filling.organizers import picture
+from tests.support.followers import mailed_proof
 from tests.support.invoices.business import COMPANY, SELLER
 from tests.support.memberships.buying import club_event, code_in, create_club, member_mails
 from tests.support.messaging.bounces import NOTICE, dsn, recipient_status
@@ -187,6 +188,18 @@ async def holders(walk):
     await walk("liftMailLimit", public=True, proof=mail_token)
     for name in "sendTickets", "sendMyTickets":
         await walk(name, {"email": "cy@example.org"}, public=True)
+
+
+async def followers(walk):
+    await walk("saveFollowSettings")
+    await walk("requestFollowing", public=True, organizer="acme")
+    await walk("confirmSignUp", public=True, proof=await mailed_proof(walk.platform))
+    event = await walk.platform.open_event(windows=[{"opens_at": "2031-04-30T10:00:00+02:00"}])
+    await walk("requestSaleAlert", public=True, event=event)
+    await walk("confirmSignUp", public=True, proof=await mailed_proof(walk.platform))
+    await walk.read("getFollowSettings", "listFollowers", "listSaleAlerts")
+    (follower,) = (await walk.platform.organizer.get("/v1/followers")).json()["items"]
+    await walk("removeFollower", follower=follower["id"])
 
 
 async def membership_proofs(walk):
@@ -467,7 +480,8 @@ async def online_payments(walk):
 SCENARIOS = (
     events, days, registrations, applications, holders, door, jobs, organizers, messaging, bounces, series,
     bank_statements, bank_refunds, mail_account, legal_texts, name_expiry, online_payments,
-    consents, memberships, membership_proofs, event_parts, answer_files, invitations, draws, reserved_seats,
+    consents, followers, memberships, membership_proofs,
+    event_parts, answer_files, invitations, draws, reserved_seats,
 )  # fmt: skip
 """The scenarios that cover the mutating operations."""
 

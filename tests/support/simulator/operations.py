@@ -51,6 +51,9 @@ SKIPPED_OPERATIONS = {
     "mail a member's code, and store nothing": "sendMembershipCode",
     "are played by the money stories": "endTicket",
     "stop work": "stopJob stopMessage stopNews",
+    "keep followers, which no decision reads": (
+        "saveFollowSettings requestFollowing requestSaleAlert confirmSignUp removeFollower"
+    ),
     "configure later mails": (
         "saveTemplate removeTemplate suppress unsuppress reportBounce changePreferences liftMailLimit "
         "saveMailAccount removeMailAccount"

@@ -47,6 +47,11 @@ class MailBudget:
     def __bool__(self) -> bool:
         return bool(self.per_minute or self.per_hour or self.per_day)
 
+    @property
+    def most_per_day(self) -> int:
+        """The most mails that all limits together allow in a day; 0 means no limit."""
+        return min(filter(None, (self.per_minute * 24 * 60, self.per_hour * 24, self.per_day)), default=0)
+
     def due_ms(self, usage: Usage, priority: Priority, now_ms: int, ahead: int = 0) -> int:
         """Return the earliest sending time for a mail with `ahead` mails queued before it."""
         reserve_percent = _RESERVE_PERCENT.get(priority, 0)

@@ -384,6 +384,9 @@ class NoticeKind(StrEnum):
     ADDRESS_CORRECTED = "address_corrected", _LETTER
     MY_TICKETS = "my_tickets", _LETTER
     MEMBERSHIP_LINK = "membership_link", _LETTER
+    # Strangers cause these two, so they are not urgent and cannot delay tickets.
+    SIGN_UP = "sign_up", MailSpec(source=Source.DIRECT)
+    SALE_ALERT = "sale_alert", MailSpec(Layout(cover=True), source=Source.DIRECT)
     COMBINED = "combined", _LETTER
     LOW_BOOKINGS = "low_bookings", _LETTER
     TASKS = "tasks", _LETTER

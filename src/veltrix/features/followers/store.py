@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.foundation.records.address_book import AddressBooks
 from veltrix.foundation.records.store import RecordStore
@@ -61,7 +62,10 @@ class FollowerStore:
         return await self._books.read(organizer, _BOOK)
 
     async def count(self, organizer: str) -> int:
-        return sum([len(block) async for block in self._books.blocks(organizer, _BOOK)])
+        return await self._books.count(organizer, _BOOK)
+
+    async def has_room(self, organizer: str, email: str) -> bool:
+        return await self._books.has_room(organizer, _BOOK, email, limits.SIGN_UPS_MAX)
 
     async def save(self, organizer: str, email: str, consent: Consent) -> None:
         """Store a consent in place of an earlier one. Only `Confirmations` has the right to add followers."""

@@ -35,6 +35,9 @@ class RequestedMail(NamedTuple):
     mail: DirectMail
     topic: str
     """Requests for the same topic within a few minutes send one mail. It must contain no personal data."""
+    allowance: Allowance = Allowance.LINKS
+    on_queued: Callable[[int], Awaitable[None]] | None = None
+    """Gets the number of the admin action that holds the mail."""
 
 
 MailComposer = Callable[[], Awaitable[RequestedMail | None]]
@@ -85,9 +88,13 @@ class RequestedMails:
                 return
             period = self._clock.now_ms() // 1000 // limits.TICKET_RESEND_INTERVAL_S
             key = f"{requested.mail.kind} {organizer} {requested.topic} {period}"
-            if await self._mail_limit.admit(Allowance.LINKS, requested.recipient, key):
+            if await self._mail_limit.admit(requested.allowance, requested.recipient, key):
                 # Repeated requests send nothing, and so must not use up the organizer's limit.
                 self._by_organizer.take("", organizer, dedup_key=f"{requested.recipient} {key}")
-                await self._mailer.send(organizer, requested.recipient, "", requested.mail, dedup_key=key)
+                action = await self._mailer.send(
+                    organizer, requested.recipient, "", requested.mail, dedup_key=key
+                )
+                if action is not None and requested.on_queued is not None:
+                    await requested.on_queued(action)
         except PortError as error:
             _log.warning("requested_mail_not_sent", organizer=organizer, error=str(error))

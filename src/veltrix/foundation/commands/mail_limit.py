@@ -93,6 +93,8 @@ class Allowance(StrEnum):
     """Confirmations of a change. Over the limit, the change is made without a mail."""
     LINKS = "links"
     """Resent tickets and links. Over the limit they are dropped, since earlier mails contain them."""
+    SIGN_UPS = "sign_ups"
+    """Links that confirm following, or waiting for a sale. Over the limit they are dropped."""
 
 
 class MailRequest(msgspec.Struct, frozen=True, array_like=True):

@@ -54,6 +54,8 @@ class WorkKind(StrEnum):
     CONSENT_CHECK = "consent_check"
     REACTION = "reaction"
     WALLET_PASS = "wallet_pass"  # noqa: S105 - a ticket in a phone's wallet
+    SALE_ALERT = "sale_alert"
+    MAIL_DELETION = "mail_deletion"
 
 
 DOCUMENT_KINDS: Final = {
@@ -81,6 +83,8 @@ DOCUMENT_KINDS: Final = {
     WorkKind.SERIES: "series",
     WorkKind.SERIES_REPAIR: "series_repair",
     WorkKind.WALLET_PASS: "wallet-pass",
+    WorkKind.SALE_ALERT: "awaited_sale",
+    WorkKind.MAIL_DELETION: "mail_deletion",
 }
 """The document kind of each kind of work.
 

@@ -70,6 +70,15 @@ class AddressBooks(Generic[T]):
             values.update(block)
         return values
 
+    async def count(self, organizer: str, book: str) -> int:
+        return sum([len(block) async for block in self.blocks(organizer, book)])
+
+    async def has_room(self, organizer: str, book: str, address: str, most: int) -> bool:
+        """Return whether the address fits into a book of about `most` entries. Only its block is read."""
+        record = await self._records.get(organizer, _block_id(book, self._hashes.of(organizer, address)))
+        block = {} if record is None else record.value
+        return address in block or len(block) * len(_BLOCK_PREFIXES) < most
+
     async def page(self, organizer: str, book: str, after: str, limit: int) -> list[tuple[str, str, T]]:
         """Return up to `limit` entries as (hash, address, value), in the order of the hashes.
 

@@ -37,7 +37,7 @@ class Audience(Flag):
     OFFER_LINK = auto()
     """The link of a ticket transfer offer, for some days, until the ticket has a new holder."""
     ADDRESSEE = auto()
-    """The confirmation link that was mailed to a registration's new address, for a day."""
+    """A mailed confirmation link: a day for a registration's new address, and a week for a sign-up."""
     SUBSCRIBER = auto()
     """The unsubscribe link from a mail."""
     TICKET_CODE = auto()

@@ -29,6 +29,7 @@ NOTICES: Final = "Notices"
 MESSAGES: Final = "Messages"
 INVITATIONS: Final = "Invitations"
 MEMBERSHIPS: Final = "Memberships"
+FOLLOWERS: Final = "Followers"
 WEBSITE: Final = "Website"
 PROBES: Final = "Probes"
 

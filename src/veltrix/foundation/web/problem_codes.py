@@ -106,6 +106,8 @@ REJECTIONS: Final[dict[str, int]] = {
     "unknown_batch": 404,
     "offer_over": 410,
     "address_link_over": 410,
+    "sign_up_link_over": 410,
+    "too_many_sign_ups": 409,
     "tickets_link_over": 410,
     "unknown_secret": 404,
     "unknown_member": 404,

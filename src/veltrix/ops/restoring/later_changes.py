@@ -23,6 +23,7 @@ from veltrix.ops.open_items import printable
 from veltrix.ops.restoring import later_access, later_privacy
 from veltrix.ops.restoring.comparison import Comparison, LaterChange
 from veltrix.ops.restoring.later_access import revoked_records
+from veltrix.ops.restoring.later_followers import removed_followers
 from veltrix.ops.restoring.later_memberships import ended_memberships
 from veltrix.ops.restoring.later_state import LaterState, surviving
 from veltrix.ops.restoring.orders import lost_orders
@@ -47,6 +48,7 @@ SEARCHES: Final[Mapping[str, Callable[[Comparison], AsyncIterator[LaterChange]]]
     "revoked preview links": partial(revoked_records, "preview", "the preview link"),
     "revoked invitations": later_access.revoked_invitations,
     "ended memberships": ended_memberships,
+    "removed followers": removed_followers,
     "removed webhook endpoints": later_access.removed_endpoints,
     SUPPRESSIONS: later_privacy.later_suppressions,
     "records of erased people": later_privacy.erased_records,

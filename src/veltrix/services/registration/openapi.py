@@ -101,6 +101,7 @@ _PATH_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
         "description": "The member's id.",
         "schema": {"type": "string", "pattern": "^mem_[0-9a-f]{32}$"},
     },
+    "follower": {"description": "The follower's id.", "schema": {"type": "string"}},
     "membership_list": {
         "description": "The membership list's id.",
         "schema": {"type": "string", "pattern": "^mls_[0-9a-f]{32}$"},

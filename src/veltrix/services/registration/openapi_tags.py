@@ -36,6 +36,7 @@ TAG_DESCRIPTIONS: Final = {
     "Draws": "Seat allocation by a publicly verifiable lottery.",
     "Invitations": "Invitations to an event, and their answers.",
     "Memberships": "Lists of the people who may buy certain tickets, such as a club's. Not your team.",
+    "Followers": "People who get your news, or one mail when a sale opens.",
     "Mail": "Suppressed addresses, bounces, and combined mails.",
     "Templates": "Your own texts for mails.",
     "Webhooks": "Webhook endpoints and their signing secrets.",
@@ -47,6 +48,7 @@ TAG_DESCRIPTIONS: Final = {
 
 _PATH_PARTS: Final = {
     "Memberships": "/membership-lists /membership-codes /membership-proofs",
+    "Followers": "/followers /follow-settings /sale-alerts /sign-ups",
     "Bank statements": "/bank-statements /payment-questions /payments/uploads",
     "Time slots": "/slots",
     "Ticket types, codes and questions": "/categories /access-codes /questions",

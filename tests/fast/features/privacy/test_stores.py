@@ -60,6 +60,7 @@ EXEMPT_STORES_BY_REASON = {
         file-erasures invoice_check job-people job-report payment-answer payment_problem practice_payment
         invitation-quota invitation-review mail_catch_up waiting_refund reaction_backlog reaction_cursor
         membership-upload expiry_erasure change consent_review provider_comparison settled_payment
+        awaited_sale mail_deletion sign-up-usage
         refund-unsent stall statement_time task_review task_snapshots turn event-with-pins
         coordinator.terms journal.journal_rows journal.journal_cursors journal.journal_states
         journal.journal_totals journal.journal_balances journal.order_invoices log.identity ledger.spots
@@ -68,7 +69,7 @@ EXEMPT_STORES_BY_REASON = {
         notices.jobs notices.holds notices.mail_usage notices.targets notices.progress
     """,
     REASON_ORGANIZER_DATA: """
-        announced_problems membership-list
+        announced_problems membership-list follow-settings
         attempts audit blank_form branding code-repair creator outdated-translation
         door_device door_link draft identity identity-member image invoice_details
         invoice_prefix passkey passkey-answer payment_account preview print-design series short-address

@@ -18,6 +18,7 @@ from tests.support.notification.mails import HOLDS, event, notice_data, render_n
 from veltrix.domain.events.event import BankTransfer
 from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind
 from veltrix.domain.values import replace
+from veltrix.features.followers.sign_up_mails import SignUpMail
 from veltrix.features.invitations.sending import EventInvitationMail, InvitationCancelledMail
 from veltrix.features.memberships.proofs import MembershipLinkMail
 from veltrix.features.messaging.combined_mails import CombinedMail
@@ -38,6 +39,7 @@ from veltrix.formats.formatting.mail_cards import EventCard, ListedDate, dates_c
 from veltrix.formats.texts import LANGUAGES, texts
 from veltrix.pages.console.access.low_booking_alerts import LowBookingsMail
 from veltrix.pages.console.access.sign_in_mails import InvitationMail, SignInMail
+from veltrix.pages.site.followers.sale_alerts import SaleAlertMail
 from veltrix.pages.site.registration.email_change import AddressChangedMail, AddressConfirmationMail
 from veltrix.pages.site.series.pass_page import PassWithdrawalMail
 from veltrix.pages.site.tickets.my_tickets import ListedRegistration, MyTicketsMail
@@ -181,6 +183,10 @@ DIRECT_MAIL_EXAMPLES = [
     LowBookingsMail("en", TITLE, [DAY, DAY], URL),
     CombinedMail("en", "Club", URL),
     MembershipLinkMail("en", TITLE, URL, "48151623"),
+    SignUpMail("en", "Club", URL),
+    SignUpMail("en", TITLE, URL, event="evt_1"),
+    SaleAlertMail("en", TITLE, DAY, URL),
+    SaleAlertMail("en", TITLE, "", URL),
     MyTicketsMail(
         "en",
         "Club",

@@ -20,6 +20,7 @@ import pytest
 
 from tests.support.clock import wall_clock
 from tests.support.draws import open_draw
+from tests.support.followers import mailed_proof, turn_on
 from tests.support.invoices.business import SELLER, TAXED_EVENT, request_invoice
 from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.transfers import TRANSFER_PAYMENT, begin_bank_refund
@@ -315,6 +316,18 @@ async def offer_over(platform):
 
 async def address_link_over(platform):
     return await platform.public.post(f"/v1/addresses/{'x' * 60}/confirm")
+
+
+async def sign_up_link_over(platform):
+    return await platform.public.post(f"/v1/sign-ups/{'x' * 60}/confirm")
+
+
+async def too_many_sign_ups(platform):
+    await turn_on(platform)
+    await platform.public.post("/v1/organizers/acme/followers", json={"email": "ada@example.org"})
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("veltrix.domain.limits.SIGN_UPS_MAX", 0)
+        return await platform.public.post(f"/v1/sign-ups/{await mailed_proof(platform)}/confirm")
 
 
 async def upgrade_in_progress(platform):

@@ -56,6 +56,7 @@ SEARCH_BY_PLACE = {
     "invitations": "revoked invitations",
     "membership-list": "ended memberships",
     "memberships": "ended memberships",
+    "followers": "removed followers",
     "outreach.endpoints": "removed webhook endpoints",
     "outreach.secrets": "removed webhook endpoints",
     "outreach.suppressions": "suppressed addresses",
@@ -71,8 +72,10 @@ OTHER_PLACES_BY_REASON = {
     "belongs to a ticket or an order link, which a restore leaves as they were": "wallet-pass wallet-phone",
     "is the organizer's access to another service": "bounce_inbox mail_account payment_account",
     "has settings of events, such as access codes, which return like their prices": "ledger.events",
-    "shows only what is public": "website short-address",
+    "shows only what is public": "website short-address follow-settings",
+    "leads to one mail, and offers no way to withdraw but an erasure": "awaited_sale sale-alerts",
     "grants nothing": """
+        mail_deletion sign-up-usage
         account_check announced_problems another_date answer_file answer_file_part answer_file_usage
         answers-deleted attempts audit bank-file bank-payment blank_form booking branding card_visit change
         closed_month code-repair combined-mail door_conflict draft entered-account event-with-pins

@@ -46,6 +46,7 @@ ACCESS_DENIED_CODES = {
     "offer_over",
     "unknown_invitation",
     "address_link_over",
+    "sign_up_link_over",
     "tickets_link_over",
 }
 # Request bodies that replace an operation's documented example.

@@ -31,7 +31,7 @@ from veltrix.ports.notification.accounts import MailState
 
 REPORTS_PAGE: Final = "/console/reports"
 _EVENT_SECTIONS: Final = ("", "events", "series", "restore")
-_PEOPLE_SECTIONS: Final = ("people", "memberships", "news")
+_PEOPLE_SECTIONS: Final = ("people", "followers", "memberships", "news")
 _FINANCE_SECTIONS: Final = ("finances",)
 _TEAM_SECTIONS: Final = ("team", "keys", "changes")
 _SETTINGS_SECTIONS: Final = (
@@ -294,6 +294,7 @@ class Navigation:
     def _people_tabs(self) -> list[Link]:
         tabs = [self._section_tab(self._text["all_people"]["everybody"], "people")]
         if not self._member.events:
+            tabs.append(self._section_tab(self._text["followers"]["title"], "followers"))
             tabs.append(self._section_tab(self._text["memberships"]["lists"], "memberships"))
             tabs.append(self._section_tab(self._text["news"]["title"], "news"))
         return tabs

@@ -1,5 +1,5 @@
-"""The pages that organizers embed in a frame on their own websites: the registration form, and the free
-seats.
+"""The pages that organizers embed in a frame on their own websites: the registration form, the free seats,
+and the list of events.
 
 They need no cookies. After registering, the visitor opens the registration's page in a new tab, because no
 website may frame that private page.
@@ -8,6 +8,7 @@ website may frame that private page.
 from __future__ import annotations
 
 from veltrix.domain.identifiers import SERIES, is_id
+from veltrix.domain.organizer_names import ORGANIZER_PATTERN
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.operations import Operation, html_page
 from veltrix.foundation.web.problems import Problem
@@ -44,6 +45,15 @@ class EmbeddedPages:
     async def seats(self, request: HttpRequest) -> HttpResponse:
         """Serve the list of ticket types and free seats. `EventPages` selects this layout by the URL path."""
         return await self._event_or_series(request)
+
+    @html_page("GET", "/embed/{organizer}/events", "embeddedList", Audience.EVERYBODY)
+    async def event_list(self, request: HttpRequest) -> HttpResponse:
+        """Serve the organizer's list, whose rows lead to the embedded forms."""
+        organizer = request.params["organizer"]
+        if not ORGANIZER_PATTERN.fullmatch(organizer):
+            raise Problem("unknown_event")
+        await self._lists.allow_embedding(request, organizer)
+        return await self._lists.page(request, organizer)
 
     async def _event_or_series(self, request: HttpRequest) -> HttpResponse:
         """Serve the event's page or, if the path names a series, the list of its occurrences."""

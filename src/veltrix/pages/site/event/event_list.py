@@ -10,24 +10,23 @@ have been drafts until then; calendar apps remove what is no longer in the feed.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from datetime import timedelta
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Final
 
 import icalendar
-from markupsafe import Markup
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus, Text
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.domain.values import replace
-from veltrix.features.events.copies import spec_of_body
+from veltrix.features.followers.settings import FollowSettingsStore
 from veltrix.features.organizers.websites import WebsiteOperations
 from veltrix.features.series.occurrence_generator import public_occurrences
 from veltrix.features.series.records import template_title
 from veltrix.features.series.slugs import series_path
-from veltrix.formats.formatting.formats import postponed_text
 from veltrix.formats.formatting.ical import (
     build_calendar_entry,
     calendar_days,
@@ -36,8 +35,6 @@ from veltrix.formats.formatting.ical import (
     utc_datetime,
 )
 from veltrix.formats.formatting.markdown import markdown_to_text
-from veltrix.formats.formatting.schedules import describe_event_days
-from veltrix.formats.texts import texts
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.records.brandings import BrandingStore
 from veltrix.foundation.records.cache import FallbackCache
@@ -47,13 +44,12 @@ from veltrix.foundation.web.operations import html_page
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.referral_links import url_referral
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse
-from veltrix.pages.site.common.cover_images import cover_svg, event_cover
-from veltrix.pages.site.common.event_summary import event_venue, with_zone
-from veltrix.pages.site.common.event_view import event_view
+from veltrix.foundation.web.url_repair import lenient_query
 from veltrix.pages.site.common.page_cache import RenderedPage
-from veltrix.pages.site.common.pages import Pages
-from veltrix.pages.site.event.series_page import SeriesPages
-from veltrix.ports.branding import Branding
+from veltrix.pages.site.common.pages import Pages, forces_light_theme
+from veltrix.pages.site.event.list_entries import SeriesListRow, event_entry, series_entry
+from veltrix.pages.site.event.series_page import SeriesOffer, SeriesPages
+from veltrix.ports.errors import PortError
 from veltrix.ports.event_query import EventQuery
 from veltrix.ports.paging import find_events
 from veltrix.ports.queries import EventView, Queries
@@ -64,35 +60,6 @@ _LISTED_PICTURES_MAX: Final = 50
 
 _PUBLIC_STATUSES: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED, EventStatus.ENDED})
 _REFRESH_INTERVAL: Final = timedelta(hours=1)
-
-
-class SeriesListRow(NamedTuple):
-    """A series as one row of the list."""
-
-    id: str
-    url: str
-    title: str
-    dates: int
-    """The number of upcoming occurrences."""
-    starts: str
-    """The local start time of the next occurrence; empty if all are postponed."""
-    template: Mapping[str, Any]
-
-
-class ListedEvent(NamedTuple):
-    """An event or series in the public list."""
-
-    starts: str
-    """The local start time, by which the list is sorted."""
-    url: str
-    title: str
-    when: str
-    place: str
-    note: str
-    """A remark, such as why the sale is closed, when it opens, or when its draw closes."""
-    picture: str
-    """The URL of an uploaded picture. If it is empty, the generated SVG in `cover` is shown."""
-    cover: Markup
 
 
 class PublicEventListPages:
@@ -106,6 +73,7 @@ class PublicEventListPages:
         pages: Pages,
         websites: WebsiteOperations,
         series: SeriesPages,
+        follow_settings: FollowSettingsStore,
     ) -> None:
         self._queries = queries
         self._clock = clock
@@ -114,6 +82,7 @@ class PublicEventListPages:
         self._brandings = brandings
         self.series = series
         self._pages = pages
+        self._follow_settings = follow_settings
         self._websites = websites
         # During a database outage, these caches serve the last values that they loaded.
         fresh_s, size = limits.EVENT_LIST_FRESH_S, limits.EVENTS_PRELOADED_MAX
@@ -134,6 +103,7 @@ class PublicEventListPages:
             if record.value.open and record.value.slug:
                 await self.series.store.slugs.find(organizer, record.value.slug)
         await self._websites.find(organizer)
+        await self._follow_settings.cached(organizer)
         await self._brandings.aliases()
         await self._organizers.latest(limits.ORGANIZERS_SCANNED_MAX)
 
@@ -145,30 +115,44 @@ class PublicEventListPages:
     async def page(self, request: HttpRequest, organizer: str) -> HttpResponse:
         """List the organizer's series and the events that have not ended, the earliest first."""
         await self._pages.load_branding(request, organizer)
+        search = lenient_query(request.scope).get("q", "").strip()[: limits.SEARCH_TEXT_MAX_CHARS]
+        render = partial(self._render_list, request, organizer, search)
+        if search:  # searches would displace the pages that many visitors share
+            return (await render()).response
         return await self._pages.cache.respond(
             request,
-            partial(self._render_list, request, organizer),
+            render,
             fresh_s=limits.EVENT_LIST_FRESH_S,
             sources=(
                 await self._standalone_events.get(organizer),
                 await self._websites.find(organizer),
+                await self._follow_settings.cached(organizer),
                 request.page.branding,
             ),
-            query=url_referral(request.scope),
+            query=f"{forces_light_theme(request)} {url_referral(request.scope)}",
         )
 
-    async def _render_list(self, request: HttpRequest, organizer: str) -> RenderedPage:
+    async def _render_list(self, request: HttpRequest, organizer: str, search: str) -> RenderedPage:
         views = await self._listed_events(organizer)
         series_rows = await self._series_rows(request, organizer)
-        if not views and not series_rows:
+        offers_following = (await self._follow_settings.cached(organizer)).follow
+        if not (views or series_rows or offers_following):
             await self._require_public_event(organizer)
         upcoming = [view for view in views if not view.event.spec.has_ended(self._clock.now_ms())]
-        rows = [self._series_card(request, series_row) for series_row in series_rows]
+        rows = []
+        for series_row in series_rows:
+            offer = SeriesOffer()
+            with suppress(PortError):  # during an outage, the row only lacks its price
+                offer = await self.series.next_offer(organizer, series_row.id, series_row.series)
+            rows.append(
+                series_entry(self._pages.formatter(request), series_row, offer, request.page.branding)
+            )
         for index, view in enumerate(upcoming):
             branding = request.page.branding
             if index < _LISTED_PICTURES_MAX:
                 branding = await self._brandings.find(organizer, view.event.id)
-            rows.append(self._event_card(request, view, branding))
+            translated = replace(view, event=self._pages.translated(request, view.event))
+            rows.append(event_entry(self._pages.formatter(request), translated, branding))
         feed_url = (
             f"{self._settings.current.base_url}/e/{request.page.branding.alias or organizer}/calendar.ics"
         )
@@ -177,59 +161,14 @@ class PublicEventListPages:
             "event_list.html",
             organizer=organizer,
             referral=url_referral(request.scope),
-            rows=sorted(rows, key=lambda row: row.starts),
+            rows=sorted((row for row in rows if row.matches(search)), key=lambda row: row.starts),
+            search=search,
+            has_search=search or len(rows) > limits.EVENT_LIST_WITHOUT_SEARCH_MAX,
+            offers_following=offers_following,
             feed=feed_url,
             subscribe=f"webcal://{feed_url.partition('://')[2]}",
         )
         return RenderedPage(response, [view.event.spec for view in upcoming])
-
-    def _event_card(self, request: HttpRequest, view: EventView, branding: Branding) -> ListedEvent:
-        event = self._pages.translated(request, view.event)
-        fmt = self._pages.formatter(request)
-        page_view = event_view(event, fmt.language, fmt.now_ms, view.pools, view.waiting)
-        text = texts(fmt.language, "pages")
-        note = text["offer_waitlist"] if page_view.waits else ""
-        if page_view.draw is not None and page_view.enters:
-            draw = page_view.draw
-            draw_texts = text["entry"]
-            note = draw_texts["listed"].format(time=draw.closes) if draw.is_open else draw_texts["running"]
-        schedule = describe_event_days(event.spec, fmt)
-        if event.spec.postponed_ms:
-            when = postponed_text(fmt.language)
-        elif schedule:
-            when = schedule.brief
-        else:
-            when = fmt.when(event.spec.starts_ms(), event.spec.time_zone, short=True)
-        return ListedEvent(
-            starts=event.spec.planned_start,
-            url=f"/e/{branding.alias or event.organizer}/{event.spec.slug}",
-            title=page_view.title,
-            when=with_zone(when, event.spec, fmt),
-            place=event_venue(event.spec, fmt.language).title,
-            note=(page_view.closed or page_view.opens or note).removesuffix("."),
-            picture=branding.picture,
-            cover=Markup(event_cover(event, branding.colour)),  # noqa: S704 - contains no user input
-        )
-
-    def _series_card(self, request: HttpRequest, series: SeriesListRow) -> ListedEvent:
-        fmt = self._pages.formatter(request)
-        branding = request.page.branding
-        when = postponed_text(fmt.language)
-        if series.starts:
-            next_date = replace(
-                spec_of_body(series.template), starts_local=series.starts, ends_local=series.starts
-            )
-            when = with_zone(fmt.when(series.starts, "UTC", short=True), next_date, fmt)
-        return ListedEvent(
-            starts=series.starts,
-            url=series.url,
-            title=series.title,
-            when=when,
-            place="",
-            note=texts(fmt.language, "pages")["series_dates"].format(count=series.dates),
-            picture=branding.picture,
-            cover=Markup(cover_svg(series.id, branding.colour)),  # noqa: S704 - contains no user input
-        )
 
     @html_page("GET", "/", "startPage", Audience.EVERYBODY)
     async def start(self, request: HttpRequest) -> HttpResponse:
@@ -350,9 +289,7 @@ class PublicEventListPages:
                     (occurrence.starts for occurrence in upcoming if not occurrence.undated), default=""
                 )
                 path = series_path(request.page.branding.alias or organizer, record.id, record.value.slug)
-                rows.append(
-                    SeriesListRow(record.id, path, title, len(upcoming), starts, record.value.template)
-                )
+                rows.append(SeriesListRow(record.id, path, title, len(upcoming), starts, record.value))
         return rows
 
     async def _listed_events(self, organizer: str) -> list[EventView]:

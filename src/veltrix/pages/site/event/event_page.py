@@ -407,6 +407,7 @@ class EventPages:
             context.date_shortage,
             context.series_path,
             context.invoice_form,
+            context.offers_sale_alert,
         )
         return await self._pages.cache.respond(
             request,
@@ -505,6 +506,7 @@ class EventPages:
             "shortage": context.date_shortage,
             "of_course": context.course is not None,
             "others": context.series_path,
+            "offers_sale_alert": context.offers_sale_alert,
             "schedule": describe_event_days(
                 event.spec,
                 self._pages.formatter(request),

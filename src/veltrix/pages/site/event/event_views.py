@@ -16,6 +16,7 @@ from veltrix.domain.money.refunds import Course
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.passes import DateShortage
 from veltrix.domain.values import replace
+from veltrix.features.followers.settings import FollowSettingsStore
 from veltrix.features.invoices.issuer import BuyerForm, InvoiceDetailsOperations
 from veltrix.features.payments.online.accounts import AccountStore
 from veltrix.foundation.commands.feature_interfaces import SeriesReader
@@ -65,6 +66,7 @@ class EventContext(NamedTuple):
     reservation: Registration | None = None
     """The unpaid order from which this browser tab has come back, and which a new order replaces."""
     member: MemberCheck = NO_MEMBER
+    offers_sale_alert: bool = False
 
 
 class _PublicEvent(NamedTuple):
@@ -86,6 +88,7 @@ class EventViews:
         lists: PublicEventListPages,
         details: InvoiceDetailsOperations,
         accounts: AccountStore,
+        follow_settings: FollowSettingsStore,
     ) -> None:
         self._queries = queries
         self._cache = FallbackCache(self._read, clock, limits.CHECKOUT_VIEW_FRESH_S, 2 * limits.EVENTS_CACHED)
@@ -93,6 +96,7 @@ class EventViews:
         self._pages = pages
         self._lists = lists
         self._details = details
+        self._follow_settings = follow_settings
         self._accounts = accounts
 
     async def public_event(self, request: HttpRequest) -> EventView:
@@ -149,6 +153,7 @@ class EventViews:
         hides_details = invitee is None and event.spec.invited_only and event.spec.hides_details
         details = await self._details.offered(event.organizer)
         is_paid_online = event.spec.payment is not None and event.spec.payment.online is not None
+        follow_settings = await self._follow_settings.cached(event.organizer)
         return EventContext(
             view=as_invited(view, invitee),
             presentation=NO_PRESENTATION if hides_details else await self._pages.presentation(event),
@@ -158,6 +163,7 @@ class EventViews:
             date_shortage=await self._lists.series.date_shortage(event),
             series_path=await self._lists.series.path_of(event, request.page.branding.alias),
             invitee=invitee,
+            offers_sale_alert=follow_settings.sale_alerts and not event.spec.invited_only,
         )
 
 

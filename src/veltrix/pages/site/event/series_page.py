@@ -23,6 +23,7 @@ from veltrix.domain.money.pricing import AppliedCode, TicketChoice, first_step, 
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.passes import NO_DATES_LEFT, DateShortage, last_valid_day
 from veltrix.domain.values import replace
+from veltrix.features.followers.settings import FollowSettingsStore
 from veltrix.features.series.occurrence_generator import (
     active_occurrences,
     public_occurrences,
@@ -100,15 +101,32 @@ class CourseView(NamedTuple):
     """The title of each ticket type, with its price for the whole course."""
 
 
+class SeriesOffer(NamedTuple):
+    """What a series sells next."""
+
+    next_date: EventView | None = None
+    course: Sequence[EventView] = ()
+    """The occurrences of a course that can be booked."""
+    course_state: str = ""
+    """See `SeriesPages._course_state`."""
+
+
 class SeriesPages:
     """Renders the series page, and looks up the occurrences of a series for other pages."""
 
     def __init__(
-        self, queries: Queries, clock: Clock, links: Links, pages: Pages, store: SeriesStore
+        self,
+        queries: Queries,
+        clock: Clock,
+        links: Links,
+        pages: Pages,
+        store: SeriesStore,
+        follow_settings: FollowSettingsStore,
     ) -> None:
         self._clock = clock
         self._links = links
         self._pages = pages
+        self._follow_settings = follow_settings
         self.store = store
         self._event_cache = FallbackCache(
             queries.event, clock, limits.SERIES_PAGE_FRESH_S, limits.EVENTS_CACHED
@@ -176,6 +194,8 @@ class SeriesPages:
             **await self._pass_context(request, series, now_ms),
             **await self._calendar_context(request, series, upcoming, next_events, course_state, now_ms),
             here=page_path,
+            organizer=organizer,
+            offers_following=(await self._follow_settings.cached(organizer)).follow,
             frame_path=request.scope["path"],
             code=code,
             **self._pages.presentation_values(request, event, presentation),
@@ -357,6 +377,16 @@ class SeriesPages:
             return None
         course = [view for view in bookable if view.event.id in course_ids]
         return course if len(course) == len(course_ids) else []
+
+    async def next_offer(self, organizer: str, series_id: str, series: Series) -> SeriesOffer:
+        """Return what the organizer's list says about a series."""
+        upcoming = [date for date in public_occurrences(series, self._clock.now_ms()) if not date.cancelled]
+        first = min(upcoming, key=lambda date: (date.undated, date.starts), default=None)
+        next_date = None if first is None else await self.published(first)
+        if not series.only_together:
+            return SeriesOffer(next_date)
+        course = await self.course_occurrences(await self.bookable_occurrences(organizer, series_id))
+        return SeriesOffer(next_date, course or (), await self._course_state(series, course))
 
     async def _course_state(self, series: Series, course: Sequence[EventView] | None) -> str:
         """The state of a course: `free` (bookable), `ask` (only through the organizer), `soon` (not all

@@ -107,6 +107,7 @@ from veltrix.pages.site.event.public_series import PublicSeriesOperations
 from veltrix.pages.site.event.series_page import SeriesPages
 from veltrix.services.registration.health import ProbeOperations
 from veltrix.services.registration.wiring.features import Features
+from veltrix.services.registration.wiring.followers import follower_handlers
 from veltrix.services.registration.wiring.foundation import Foundation
 from veltrix.services.registration.wiring.memberships import membership_handlers
 from veltrix.services.registration.wiring.messages import news_operations
@@ -153,6 +154,7 @@ def all_handlers(
         *_messages(base, features),
         *features.invitations.handlers,
         *membership_handlers(base, features),
+        *follower_handlers(base, features, pages),
         *_jobs(base, features),
         *_online_payments(base, features),
         *_invoices(features),
@@ -199,7 +201,14 @@ def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
         PublicSeriesOperations(
             base.ports.clock,
             base.settings,
-            SeriesPages(base.ports.queries, base.ports.clock, base.links, pages, base.stores.series),
+            SeriesPages(
+                base.ports.queries,
+                base.ports.clock,
+                base.links,
+                pages,
+                base.stores.series,
+                base.stores.follow_settings,
+            ),
         ),
         SeriesUpdateOperations(
             base.ports.clock,

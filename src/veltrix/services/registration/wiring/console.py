@@ -43,6 +43,7 @@ from veltrix.pages.console.event.past_attendees import NewsPages
 from veltrix.pages.console.event.plan import PlanPages
 from veltrix.pages.console.event.printing import PrintPages
 from veltrix.pages.console.event.reports import ReportPages
+from veltrix.pages.console.followers.page import FollowerPages
 from veltrix.pages.console.memberships.importing import MembershipImportPages
 from veltrix.pages.console.memberships.lists import MembershipListPages
 from veltrix.pages.console.money.accounting import AccountingPages
@@ -103,6 +104,7 @@ _PAGES: Final = (
     AllPeoplePages,
     MembershipListPages,
     MembershipImportPages,
+    FollowerPages,
     PeoplePages,
     GuestListPages,
     PersonalDataPages,

@@ -13,6 +13,8 @@ from functools import partial
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.features.door.access import DoorDevices
+from veltrix.features.followers.sale_alerts import SaleAlertStore
+from veltrix.features.followers.settings import FollowSettingsStore
 from veltrix.features.followers.store import FollowerStore
 from veltrix.features.invitations.store import InvitationStore
 from veltrix.features.invoices.bills import Bills
@@ -162,6 +164,8 @@ class Stores:
         self.invitations = InvitationStore(ports.documents, signer, ports.entropy)
         self.memberships = MembershipStore(ports.documents, signer, ports.entropy, ports.clock)
         self.followers = FollowerStore(ports.documents, signer, ports.entropy, ports.clock)
+        self.follow_settings = FollowSettingsStore(ports.documents, signer, ports.entropy, ports.clock)
+        self.sale_alerts = SaleAlertStore(ports.documents, signer, ports.entropy, ports.clock)
         self.refund_accounts = RefundAccountStore(ports.documents, ports.vault, signer, ports.entropy)
         self.unmatched_payments = UnmatchedPaymentStore(
             ports.documents, ports.queries, ports.vault, signer, ports.entropy

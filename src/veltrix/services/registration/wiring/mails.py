@@ -7,6 +7,7 @@ from veltrix.features.followers.unsubscriptions import Unsubscriptions
 from veltrix.features.memberships.proofs import MembershipProofs
 from veltrix.features.messaging.bounce_inboxes import BounceInboxes
 from veltrix.features.messaging.bounces import BounceHandler
+from veltrix.features.messaging.mail_deletion import MailDeletion
 from veltrix.features.messaging.requested_mails import RequestedMails
 from veltrix.features.payments.online.payer_mails import PayerRefundMails
 from veltrix.features.series.bookings.mails import BookingMails
@@ -32,6 +33,9 @@ class MailParts:
         self.requested = RequestedMails(base.ports.clock, base.settings, mailer, base.submitter.mail_limit)
         self.follower_confirmations = Confirmations(
             base.ports.clock, base.stores.followers, base.signer, self.unsubscriptions
+        )
+        self.deletion = MailDeletion(
+            base.ports, base.signer, base.notification.notification_settings, base.stores.retries
         )
         self.membership_proofs = MembershipProofs(
             base.ports.clock,

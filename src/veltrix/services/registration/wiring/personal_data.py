@@ -54,7 +54,7 @@ def person_record_stores(base: Foundation, features: Features) -> list[PersonRec
     days = ListDays(base.ports.queries, base.ports.clock)
     return [
         MembershipRecords(base.stores.memberships, features.jobs.files, days),
-        FollowerRecords(base.stores.followers),
+        FollowerRecords(base.stores.followers, base.stores.sale_alerts),
     ]
 
 

@@ -92,11 +92,14 @@ class PublicEvents:
             base.stores.brandings,
             pages,
             features.websites,
-            SeriesPages(ports.queries, ports.clock, base.links, pages, base.stores.series),
+            SeriesPages(
+                ports.queries, ports.clock, base.links, pages, base.stores.series, base.stores.follow_settings
+            ),
+            base.stores.follow_settings,
         )
         self.views = EventViews(
             ports.queries, ports.clock, base.stores.series, pages, self.lists, features.invoices.details,
-            base.stores.payment_accounts,
+            base.stores.payment_accounts, base.stores.follow_settings,
         )  # fmt: skip
         self.preloader = EventPreloader(ports, base.event_cache, self.views, self.lists)
 

@@ -5,3 +5,10 @@ const tell = () => {
 };
 new ResizeObserver(tell).observe(document.documentElement);
 tell();
+
+// embed.js names the frame of a list after the list's address.
+const wayBack = document.querySelector("#all-events");
+if (wayBack && window.name.startsWith(`${location.origin}/`)) {
+  wayBack.querySelector("a").href = window.name;
+  wayBack.hidden = false;
+}

@@ -1,13 +1,15 @@
 // Shows a registration form, or what is left, where this script stands in a page of another website:
 // <script src="https://…/embed.js" data-event="evt_…" async></script>
 // With data-show="seats" it shows what is left. data-lang chooses the language.
+// With data-organizer in place of data-event, it shows the list of all events.
 (() => {
   "use strict";
   const script = document.currentScript;
-  const { event, show, lang } = script.dataset;
+  const { event, organizer, show, lang } = script.dataset;
   const language = lang || document.documentElement.lang;
   const home = new URL(".", script.src);
-  const address = new URL(`embed/${encodeURIComponent(event)}${show === "seats" ? "/seats" : ""}`, home);
+  const part = organizer ? "/events" : show === "seats" ? "/seats" : "";
+  const address = new URL(`embed/${encodeURIComponent(organizer || event)}${part}`, home);
   if (language) address.searchParams.set("lang", language);
   // The visitor's source is in the link to the page around the frame.
   const parameters = new URLSearchParams(location.search);
@@ -19,7 +21,7 @@
   }
   const frame = document.createElement("iframe");
   frame.src = address.href;
-  frame.title = script.title || "Registration";
+  frame.title = script.title || (organizer ? "Events" : "Registration");
   frame.loading = "lazy";
   Object.assign(frame.style, { display: "block", width: "100%", height: "20rem", border: "0" });
   // The page in the frame says how tall it is.
@@ -28,5 +30,12 @@
     const height = Number(message.data?.veltrixHeight);
     if (height > 0) frame.style.height = `${Math.ceil(height)}px`;
   });
+  if (organizer) {
+    // A frame keeps its name from page to page, so each form can lead back to the list.
+    frame.name = address.href;
+    // A form that is opened far down in the list would otherwise begin above the window.
+    const showTop = () => frame.getBoundingClientRect().top < 0 && frame.scrollIntoView();
+    frame.addEventListener("load", () => frame.addEventListener("load", showTop), { once: true });
+  }
   script.after(frame);
 })();
