@@ -284,10 +284,7 @@ def promotions(
         skipped = _describe_skipped(_parties_ahead(heads, need, arrival, free), free)
         take_seats(free, need)
         free.update((pool, 0) for pool, _ in need if pool in event.exclusive_slots)
-        if (next_head := next(queues[need], None)) is None:
-            del heads[need]
-        else:
-            heads[need] = next_head
+        _advance_head(heads, need, queues[need])
         if addon is None:
             kind, promoted = FactKind.REGISTRATION_PROMOTED, waiting.following(now_ms)
             if readmit:
@@ -302,6 +299,15 @@ def promotions(
         if addon is None and promoted.waits():
             break  # its add-ons must join the waitlist first, in order of arrival
     return facts
+
+
+def _advance_head(
+    heads: dict[PoolDemand, tuple[int, str]], need: PoolDemand, queue: Iterator[tuple[int, str]]
+) -> None:
+    if (next_head := next(queue, None)) is None:
+        del heads[need]
+    else:
+        heads[need] = next_head
 
 
 def promote_chosen(event: EventState, party: Registration, now_ms: int) -> None:

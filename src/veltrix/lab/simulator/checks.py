@@ -42,7 +42,7 @@ from veltrix.lab.invariants import answers
 from veltrix.lab.invariants.admission import check_admission, check_application_answers
 from veltrix.lab.invariants.answers import out_of_order
 from veltrix.lab.invariants.bookings import check_bookings
-from veltrix.lab.invariants.capacity import check_seats
+from veltrix.lab.invariants.capacity import ObservedSeatCounts, check_seats
 from veltrix.lab.invariants.days import check_days
 from veltrix.lab.invariants.draws import (
     ClosedEntryList,
@@ -157,11 +157,7 @@ async def check_run(
     counts = seat_counts(exchanges)
     for records in partitions.values():
         violations += check_partition(records)
-        commands = await _commands_by_offset(cluster, records.partition)
-        violations += check_seats(
-            records.facts, last_continuations(records), counts[records.partition], commands
-        )
-        violations += (*check_swaps(records.decisions, records.facts), *check_private_slots(records.facts))
+        violations += await _check_places(cluster, records, counts[records.partition])
         violations += check_invoices(records.facts)
         violations += check_money(records.facts, await _money_changes(run, records))
     transfers = _transferred_links(run)
@@ -305,6 +301,17 @@ async def _check_courses(run: FinishedRun) -> list[str]:
         checked = [fact for fact in records.facts if f"/v1/events/{fact.fact.event}/invitations" not in paths]
         violations += check_admission(checked, commands, cluster.invitees)
     return violations
+
+
+async def _check_places(
+    cluster: Cluster, records: PartitionRecords, counts: Iterable[ObservedSeatCounts]
+) -> list[str]:
+    commands = await _commands_by_offset(cluster, records.partition)
+    return [
+        *check_seats(records.facts, last_continuations(records), counts, commands),
+        *check_swaps(records.decisions, records.facts),
+        *check_private_slots(records.facts),
+    ]
 
 
 async def _commands_by_offset(cluster: Cluster, partition: int) -> dict[int, Envelope]:

@@ -82,8 +82,7 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
     - `people`: the number of mail recipients.
     - `who`, `money`, `effects`: the values of the texts' placeholders with these names.
     - `choice`: the name of an extra field and of its label. As a checkbox, it is checked if `preselected`.
-    - `options`: the (value, label) pairs of the extra field, with the default first.
-    - `note`: a text below the extra field.
+    - `options`, `note`: the extra field's (value, label) pairs with the default first, and a text below.
     - `offer_later_occurrences`: whether to offer applying the action to later occurrences of the series.
     - `preview`: the changes (`new`) and the affected occurrences (`dates`).
     - `tickets`: tickets as (number, name, price), of which one must be selected.
@@ -91,12 +90,11 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
     - `back_url`: the URL of the previous page, if it differs from the form's URL.
     - `announced`: changes as (field, old, new), which can be announced with a note or made silently.
     """
-    texts = visitor.text["questions"]
-    mail_notice = _mail_notice(visitor, fields, name, people)
+    texts, mail_notice = visitor.text["questions"], _mail_notice(visitor, fields, name, people)
+    values = {"who": who, "money": money, "effects": effects}
     control_fields = _CONTROL_FIELDS if announced is None else (*_CONTROL_FIELDS, "change_note")
     # The question's parts, such as its title, become template variables. `{told}` says who gets a mail.
-    values = {"told": mail_notice, "who": who, "money": money, "effects": effects}
-    parts = {part: text.format(**values) for part, text in texts[name].items()}
+    parts = {part: text.format(told=mail_notice, **values) for part, text in texts[name].items()}
     return visitor.page(
         "confirmation.html",
         event=event,
@@ -115,7 +113,7 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
         lines=lines,
         page_before=back_url,
         preview=preview,
-        choice_text=texts["choices"][choice].format(money=money, who=who) if choice and not options else "",
+        choice_text=texts["choices"][choice].format(**values) if choice and not options else "",
         **parts,
     )
 
