@@ -21,7 +21,6 @@ from veltrix.domain.events.event import Event, TicketType
 from veltrix.domain.events.times import known_or
 from veltrix.domain.languages import canonical_tag
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.mail.spec import MESSAGES
 from veltrix.domain.orders.registration import ACTIVE, PaymentState, RegistrationStatus
 from veltrix.domain.rescheduling import shifted_ms
 from veltrix.domain.validation.event import Fault
@@ -156,8 +155,8 @@ class Message(msgspec.Struct):
     """
     shift_minutes: int = 0
     """The event's `Moves.shift_minutes` when the message was last saved."""
-    category: str = MESSAGES
-    """What the recipients unsubscribe from."""
+    counts_as_news: bool = False
+    """Whether the recipients of an event's message unsubscribe from news, instead of from messages."""
     audience: NewsAudience = NewsAudience()
     """The recipients of news, which is a message without an event."""
     presented_events: tuple[str, ...] = ()

@@ -27,6 +27,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.events.times import known_or
 from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.mail.spec import MESSAGES, NEWS
 from veltrix.domain.notices import Addressee, all_addressees
 from veltrix.features.messaging.mail_account_store import MailAccountStore
 from veltrix.features.messaging.mail_backlog import MailBacklog
@@ -358,7 +359,7 @@ class MessageSender:
         texts = tuple(MessageText(draft.locale, draft.subject, draft.text) for draft in drafts)
         before_start = body.send is not None and body.send.when is When.BEFORE_START
         expires_ms = known_or(event.spec.starts_ms(), 0) if before_start else 0
-        return MessageContent(texts, expires_ms, record.value.category)
+        return MessageContent(texts, expires_ms, NEWS if record.value.counts_as_news else MESSAGES)
 
     async def _registration_ids(self, event: Event, message: Message) -> Sequence[str]:
         return await select_registration_ids(

@@ -16,8 +16,6 @@ from msgspec import UNSET, Meta
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
-from veltrix.domain.mail.spec import MESSAGES as MESSAGES_CATEGORY
-from veltrix.domain.mail.spec import NEWS
 from veltrix.domain.rules_versions import Since
 from veltrix.features.messaging.mail_templates import send_test_mail
 from veltrix.features.messaging.message_editor import MessageEditor, message_headers
@@ -354,10 +352,10 @@ class MessageOperations:
         )
         status = MessageStatus.DRAFT if body.send is None else MessageStatus.SCHEDULED
         cancelled = cached_event.event.status is EventStatus.CANCELLED
-        is_news = body.earlier and await self._submitter.gateway.has_rules(cached_event.partition, Since.NEWS)
+        knows_news = await self._submitter.gateway.has_rules(cached_event.partition, Since.NEWS)
         message = msgspec.structs.replace(
             message,
-            category=NEWS if is_news else MESSAGES_CATEGORY,
+            counts_as_news=bool(body.earlier) and knows_news,
             status=status,
             changed_ms=now_ms,
             after_cancellation=cancelled,

@@ -10,7 +10,6 @@ from typing import Final
 import msgspec
 from msgspec import UNSET
 
-from veltrix.domain.mail.spec import NEWS
 from veltrix.domain.rules_versions import Since
 from veltrix.features.memberships.days import ListDays
 from veltrix.features.memberships.store import MembershipStore
@@ -257,7 +256,7 @@ class NewsOperations:
         await self._validate(key.organizer, body.texts, body.to, body.events, *faults)
         await self.submitter.gateway.require_rules(0, Since.NEWS)
         message = msgspec.structs.replace(
-            message, changed_ms=now_ms, category=NEWS, audience=body.to, presented_events=body.events
+            message, changed_ms=now_ms, audience=body.to, presented_events=body.events
         )
         return await self.sender.schedule(key, message_id, message)
 

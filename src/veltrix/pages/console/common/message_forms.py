@@ -68,7 +68,7 @@ def send_of(fields: Fields, time_zone: str) -> dict[str, Any]:
 
 def content_fields(message: AnyMessage, time_zone: str) -> Fields:
     """Convert a message's texts and sending time to form fields."""
-    fields = {}
+    fields: Fields = {}
     for locale, words in message.texts.items():
         fields |= {f"subject.{locale}": words.subject, f"text.{locale}": words.text}
     if (send := message.send) is None:
