@@ -26,7 +26,9 @@ NEW_EACH_TIME = {
     "It tries the mail server, and resumes the mails that wait for it.": "saveMailAccount testMailAccount",
     "The deadline counts from now.": "extendRegistration",
     "It replaces the link and the codes.": "transferRegistration",
-    "It destroys whatever was stored since, which only the relay knows.": "erasePerson",
+    "It destroys whatever was stored since, which only the relay knows.": (
+        "erasePerson erasePersonEverywhere"
+    ),
 }
 """The operations that have an effect each time, by reason. The walk does not repeat them."""
 NOT_REPEATED = set(" ".join(NEW_EACH_TIME.values()).split())

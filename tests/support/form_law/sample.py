@@ -96,6 +96,9 @@ async def _create_objects(platform: RemotePlatform) -> dict[str, str]:
     tomorrow = (datetime.now(UTC) + timedelta(days=1)).isoformat(timespec="seconds")
     draw = await platform.create_event("acme", "law-beacon", draw={"closes_at": tomorrow, "beacon": True})
     await confirm_by_mail(platform, await platform.register_guest(draw, "Laura Enters"))
+    photos = {"questions": [{"key": "photos", "label": "Photos", "kind": "permission"}]}
+    portraits = await platform.create_event("acme", "law-consent", form=photos)
+    await platform.register_guest(portraits, "Connie", answers={"photos": True})
     return {
         "draft": draft,
         "paid": paid,
@@ -138,6 +141,7 @@ def _preferred_pages(ids: dict[str, str]) -> list[str]:
         f"/console/team/{ids['member']}",
         "/console/mail-account?edit=1",
         "/console/legal",
+        "/console/people/person?email=connie@example.org",
     ]
 
 

@@ -14,6 +14,7 @@ class Growth(NamedTuple):
 
 _PERSON = Growth(ROWS, "Each event hashes an address under its own key, so each event's key is read.")
 _NAMES = Growth(STATEMENTS, "It lists the people of all events, whose names it decrypts on first use.")
+_FIRST_SURVEY = Growth(STATEMENTS, "A count and the first survey of expiring names read all past events.")
 
 EXCEPTIONS = {
     "GET /console": Growth(STEPS, "The number of past events is counted in an index."),
@@ -28,7 +29,11 @@ EXCEPTIONS = {
     "GET /console/people/person/erase": _PERSON,
     "GET /console/events/{event}/people/{registration}/data": _PERSON,
     "SQL GROUP BY terms": Growth(STEPS, "A bank transfer can name any event, so all event ids are read."),
+    "POST /v1/people/consent-withdrawals": _PERSON,
+    "task registration/reaction-consents": _PERSON,
     "task jobs/erasure": _PERSON,
+    "task jobs/name_count": _FIRST_SURVEY,
+    "task jobs/name_expiry": _FIRST_SURVEY,
     "task partition/0": Growth(ROWS, "After a start, all command ids are loaded into a Bloom filter."),
     "task notification/planner": Growth(STEPS, "An erasure indexes the notices since the previous erasure."),
 }

@@ -112,8 +112,8 @@ MUTANTS = (
         31,
         Patch(
             "veltrix.features.invoices.accounting_sources",
-            "MonthFilter(organizer)) if event}",
-            "MonthFilter(organizer)) if False}",
+            "events.update(needing_attention)",
+            "events.clear()",
         ),
     ),
     MoneyMutant(

@@ -69,6 +69,7 @@ _TARGET_PARAMS: Final = (
 _UNAUDITED_OPERATIONS: Final = (
     "previewAction",
     "previewInvitations",
+    "previewMembershipImport",
     "saveDraft",
     "removeDraft",
     "recordDatesPayment",

@@ -76,12 +76,13 @@ async def test_the_console_names_workshops_and_merges_price_steps():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**SUMMIT)
         order = (await platform.register(event, SUMMIT_ORDER)).json()["registration"]["id"]
+        (await platform.organizer.post(f"/v1/registrations/{order}/confirm", json={})).raise_for_status()
         member = await sign_in()
         for page, expected in {
             "": "Regular €290 / €390",
             "/people": "2 × Regular · Soldering · Welding",
             f"/people/{order}": "Regular €290.00",
-            "/reports": "Regular 2 2 €680.00 Soldering (Sat 5 Apr, 14:00 to 17:00) 1 1 €90.00 Welding",
+            "/reports": "Regular 2 €680.00 €680.00 Soldering (Sat 5 Apr, 14:00 to 17:00) 1 €90.00 €90.00 Weld",
         }.items():
             assert expected in main_text(await member.open(f"/console/events/{event}{page}"))
 

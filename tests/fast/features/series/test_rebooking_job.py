@@ -132,9 +132,9 @@ async def test_a_cancellation_before_the_new_seats_are_held_ends_the_job(monkeyp
     async with running_platform(rules_version=rules) as platform:
         link, path, events = await create_paid_order(platform)
 
-        async def cancel_first(self, context, old, *arguments):
+        async def cancel_first(self, context, old, *arguments, **options):
             assert (await platform.organizer.post(f"{path}/cancel", json=body)).is_success
-            return await register(self, context, await self.load(old.id), *arguments)
+            return await register(self, context, await self.load(old.id), *arguments, **options)
 
         monkeypatch.setattr(Replacements, "register", cancel_first)
         assert (await rebook(platform, link, events[1])).status_code == 409

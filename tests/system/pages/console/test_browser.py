@@ -62,26 +62,26 @@ async def test_organizer_manages_an_event_from_first_draft_to_cancelled_ticket(
         await check_page(tab)
         await tab.follow(labels["events"]["new"])
         await open_event(tab, labels, title)
-        await tab.follow(tabs["people"])
+        await open_people_tab(tab)
         assert labels["people"]["nobody_yet"] in await tab.run("document.body.textContent")
         await check_page(tab)
         await tab.follow(tabs["settings"])
         await change_settings(tab, labels, title)
-        await tab.follow(tabs["people"])
+        await open_people_tab(tab)
         await tab.open_dialog(labels["files"]["people"])
         await import_list(
             tab, labels, f"Name,E-Mail,Ticket\n{name},a@example.org,{ticket}\nNobody,,{ticket}\n"
         )
-        await tab.follow(tabs["people"])
+        await open_people_tab(tab)
         await open_menu(tab, labels, labels["people"]["title"])
         await tab.follow(labels["print"]["title"])
         await check_page(tab)
-        await tab.follow(tabs["people"])
+        await open_people_tab(tab)
         await tab.fill({labels["people"]["search"]: search_text})
         await tab.follow(labels["people"]["find"])
         await check_page(tab)
         await tag_everybody(tab, labels)
-        await tab.follow(tabs["people"])
+        await open_people_tab(tab)
         await tab.follow(name)
         await check_page(tab)
         await tab.open_dialog(labels["person"]["record"])
@@ -154,7 +154,7 @@ async def tag_and_filter(tab, labels, tabs, name):
     await tab.follow(labels["nav"]["events"])
     await tab.run("document.querySelector('.cards a').focus()")
     await tab.press("Enter", leaves=True)
-    await tab.follow(tabs["people"])
+    await open_people_tab(tab)
     await tab.follow(name)
 
 
@@ -258,6 +258,11 @@ async def go_to_team(tab, labels):
     await tab.follow(labels["nav"]["team"])
 
 
+async def open_people_tab(tab):
+    """Open the event's People. The organization's People has the same name, in the main navigation."""
+    await tab.leave("""document.querySelector('nav.tabs a[href$="/people"]').click()""")
+
+
 async def open_menu(tab, labels, label):
     """Open the menu of three dots with this label."""
     await tab.click(f"{labels['kit']['more']}: {label}")
@@ -305,10 +310,13 @@ async def test_payment_refund_and_cancellation_work_with_the_keyboard_alone(tab)
         await platform.register(event, order_body("Grace"))
         await tab.emulate(width=1280, dark=False, language="en")
         await tab.open(sign_in_link)
-        for name in (labels["sign_in"]["button"], "Party On sale", "People", labels["people"]["search"]):
+        for name in (labels["sign_in"]["button"], "Party On sale"):
             await tab_to(tab, name)
-            if name != labels["people"]["search"]:
-                await tab.press("Enter", leaves=True)
+            await tab.press("Enter", leaves=True)
+        await tab_to(tab, "People")  # the organization's
+        await tab_to(tab, "People")
+        await tab.press("Enter", leaves=True)
+        await tab_to(tab, labels["people"]["search"])
         await tab.type("grac")
         await tab.press("Enter", leaves=True)
         await tab_to(tab, "Grace")
