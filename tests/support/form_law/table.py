@@ -22,7 +22,7 @@ POSTED_PAGES = {".*/seating/area": {"selection": "A: 1"}}
 
 UNSAVED = (
     "printForm.*: (category|status|skip|paper|for_all)",
-    "(changeMessage|saveTemplate).*: (as|email)",
+    "(changeMessage|changeNews|saveTemplate).*: (as|email)",
     "save(Branding|EventBranding|SectionCard): remove",
     "saveVat: keep_sold_vat",
 )
@@ -90,10 +90,11 @@ COMPANIONS = {
     "(changeSeriesCalendar|makeSeries|saveDays): until": {"end": "until"},
     ".*: min_people": {"exclusive": "1"},
     "changeSlots: pause": {"minutes": "20"},
-    ".*Message.*: time": {"when": "at"},
+    ".*(Message|News).*: time": {"when": "at"},
     ".*Message.*: before_start.days": {"when": "before_start"},
     ".*Message.*: after_end.days": {"when": "after_end"},
     "changeMessage.*: form": {"action": "sure"},
+    "changeNews.*: form": {"action": "draft"},
     "saveMailAccount.*: form": {
         "password": "law-secret",
         "username": "law",

@@ -133,16 +133,15 @@ async def save(
 
 
 async def stop_or_delete(
-    visitor: Visitor, fields: Fields, event: EventOut | None, list_path: str, message: AnyMessage
+    visitor: Visitor, fields: Fields, event: EventOut | None, list_path: str, view: MessageView | NewsView
 ) -> HttpResponse:
-    stopping = fields["action"] == "stop"
+    message, stopping = view.message, fields["action"] == "stop"
     if not stopping and not has_confirmed(fields):
         return ask_confirmation(visitor, event, fields, "delete_message", people=0)
-    # DELETE stops a message once sending has begun, and deletes it before that. Skip the request if
+    # DELETE stops a message while it is being sent, and deletes it otherwise. Skip the request if
     # the form is stale, and the effect would not be the one that the member asked for.
-    has_begun = message.status in ("sending", "sent")
-    has_requested_effect = has_begun if stopping else not has_begun
-    if has_requested_effect:
+    is_sending = message.status == "sending" or (message.status == "sent" and view.deliveries.waiting > 0)
+    if is_sending == stopping:
         await visitor.api.delete(f"/v1{list_path}/{message.id}")
     if stopping:
         return visitor.redirect(f"/console{list_path}/{message.id}", "message_stopped")

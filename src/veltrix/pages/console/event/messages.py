@@ -171,11 +171,11 @@ class MessagePages(PageGroup):
     @console_form("/events/{event}/messages/{message}", "changeMessage", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Change, send, stop or delete a message."""
-        message = (await visitor.api.read(MessageView, _path(visitor))).message
+        view = await visitor.api.read(MessageView, _path(visitor))
         if fields.get("action") not in ("stop", "delete"):
-            return await _handle_form(visitor, fields, message)
+            return await _handle_form(visitor, fields, view.message)
         event = await read_event(visitor)
-        return await stop_or_delete(visitor, fields, event, _list_path(visitor), message)
+        return await stop_or_delete(visitor, fields, event, _list_path(visitor), view)
 
 
 async def _handle_form(visitor: Visitor, fields: Fields, message: MessageOut | None) -> HttpResponse:

@@ -82,10 +82,10 @@ class OrganizationNewsPages(PageGroup):
 
     @console_form("/news/{message}", "changeNews", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        news = (await _read(visitor, visitor.request.params["message"])).message
+        view = await _read(visitor, visitor.request.params["message"])
         if fields.get("action") in ("stop", "delete"):
-            return await message_forms.stop_or_delete(visitor, fields, None, _LIST_PATH, news)
-        return await _handle_form(visitor, fields, news)
+            return await message_forms.stop_or_delete(visitor, fields, None, _LIST_PATH, view)
+        return await _handle_form(visitor, fields, view.message)
 
 
 async def _handle_form(visitor: Visitor, fields: Fields, news: NewsOut | None) -> HttpResponse:

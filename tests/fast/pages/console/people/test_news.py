@@ -1,5 +1,7 @@
 """Tests of writing news in the console."""
 
+import asyncio
+
 from tests.support.console.browsing import running_console
 from tests.support.messaging.news import follow, member_list
 
@@ -26,3 +28,13 @@ async def test_news_is_previewed_drafted_and_sent():
         (news,) = (await platform.organizer.get("/v1/news")).json()["items"]
         assert (news["events"], news["to"]["membership_lists"]) == ([event], [choir])
         assert "Followers, Choir &lt;b&gt;" in await owner.open("/console/news")
+
+
+async def test_news_that_was_sent_can_be_deleted():
+    async with running_console() as (_, _, sign_in):
+        owner = await sign_in()
+        await owner.open("/console/news/new")
+        await owner.send(CONTENT | {"followers": "1", "action": "sure"}, "/console/news/new")
+        await asyncio.sleep(5)
+        assert "Send again" in await owner.open(owner.page.url.path)
+        assert "No messages yet" in await owner.send({"action": "delete"})
