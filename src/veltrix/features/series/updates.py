@@ -360,13 +360,11 @@ class SeriesUpdates:
         params.occurrences = _select(params, affected, inclusion)
         if inclusion.merge:
             params.merged_occurrences = _select(params, affected, inclusion, with_edited=True)
-        if pending:
-            params.queued = inclusion
+        params.queued = inclusion if pending else UNSET
         if first is not None:
             params.previous_starts = {event: first.previous_start}
             params.notify = bool(NOTIFIED_FIELDS & first.fields or first.rescheduling)
             params.by_hand = bool(uncopied_fields)
-            params.series_texts = first.series_texts
             params.announcement = first.announcement or UNSET
         if "categories" in old_values and (await self._event_cache.latest(event)).event.vat.last_change_kept:
             params.announcement = (params.announcement or {}) | {"keep_sold_vat": True}
@@ -413,6 +411,7 @@ class SeriesUpdates:
         source, cached_event = _source_of(series, params.event), await self._event_cache.latest(params.event)
         spec = cached_event.event.spec
         params.overwritten = inclusion.also
+        params.series_texts = first.series_texts if first else {}
         if params.what is What.OPEN:  # an opening copies few fields, so other edits remain the source's own
             params.by_hand = bool(changed_fields(series, source, cached_event).keys() - params.fields)
         if inclusion.merge:
