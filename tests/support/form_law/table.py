@@ -10,7 +10,7 @@ ACTIONS = (
     "answerApplications|changeFinances.*|changeSuppressions|chosenPeople|keysForm|manageDoors.*|postpone.*",
     "passkeyForm|personAction (?!edit|note).*|saveDays|saveSetting item|saveTickets [txcb]|seriesAction.*",
     "savePaymentAccount.*|setPriceArea.*|changeSeatingPlan.*|signIn.*|teamForm|countNames|stopNameExpiry",
-    "saveClassList|withdrawPersonConsent|closeSeriesPeriod.*",
+    "saveClassList|withdrawPersonConsent|removeFollower|closeSeriesPeriod.*",
 )
 """The forms that do or add something. All others edit what they show."""
 

@@ -37,7 +37,7 @@ from veltrix.services.registration.wiring.api import all_handlers
 from veltrix.services.registration.wiring.arguments import argument_loaders
 from veltrix.services.registration.wiring.facts import all_reactions, fact_follower
 from veltrix.services.registration.wiring.features import Features
-from veltrix.services.registration.wiring.followers import sale_alert_sender
+from veltrix.services.registration.wiring.followers import follower_tasks
 from veltrix.services.registration.wiring.foundation import Externals, Foundation
 from veltrix.services.registration.wiring.personal_data import (
     erasure_job_kinds,
@@ -166,8 +166,7 @@ class RegistrationService:
             "measurements": features.measurements.run(),
             "monitor": self.monitor.run(),
             "invitations": features.invitations.reviews.work.run(),
-            "sale-alerts": sale_alert_sender(base, features).work.run(),
-            "mail-deletion": features.mails.deletion.work.run(),
+            **follower_tasks(base, features),
         }
         if base.http_processes is None:  # only a cluster can lose its database and keep running
             tasks["preloading"] = self._preloader.run()

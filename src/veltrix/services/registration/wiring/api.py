@@ -104,7 +104,6 @@ from veltrix.foundation.jobs.files import JobFileOperations
 from veltrix.pages.site.common.pages import Pages
 from veltrix.pages.site.event.posters import PosterOperations
 from veltrix.pages.site.event.public_series import PublicSeriesOperations
-from veltrix.pages.site.event.series_page import SeriesPages
 from veltrix.services.registration.health import ProbeOperations
 from veltrix.services.registration.wiring.features import Features
 from veltrix.services.registration.wiring.followers import follower_handlers
@@ -123,6 +122,7 @@ from veltrix.services.registration.wiring.site import (
     PublicEvents,
     address_pages,
     preference_pages,
+    series_pages,
     site_handlers,
 )
 
@@ -198,18 +198,7 @@ def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
             series.generator,
             base.sign_ins,
         ),
-        PublicSeriesOperations(
-            base.ports.clock,
-            base.settings,
-            SeriesPages(
-                base.ports.queries,
-                base.ports.clock,
-                base.links,
-                pages,
-                base.stores.series,
-                base.stores.follow_settings,
-            ),
-        ),
+        PublicSeriesOperations(base.ports.clock, base.settings, series_pages(base, pages)),
         SeriesUpdateOperations(
             base.ports.clock,
             features.jobs.runner,

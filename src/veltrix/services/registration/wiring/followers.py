@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Coroutine
+from typing import Any
+
 from veltrix.features.followers.operations import FollowerOperations
 from veltrix.features.followers.sign_up_mails import SignUpMails
 from veltrix.features.messaging.mail_backlog import MailBacklog
@@ -34,8 +37,9 @@ def follower_handlers(base: Foundation, features: Features, pages: Pages) -> lis
     ]
 
 
-def sale_alert_sender(base: Foundation, features: Features) -> SaleAlertSender:
-    return SaleAlertSender(
+def follower_tasks(base: Foundation, features: Features) -> dict[str, Coroutine[Any, Any, None]]:
+    """Return the background tasks by name."""
+    sender = SaleAlertSender(
         base.ports,
         base.notification,
         base.links,
@@ -45,6 +49,7 @@ def sale_alert_sender(base: Foundation, features: Features) -> SaleAlertSender:
         features.mails.deletion,
         base.stores.retries,
     )
+    return {"sale-alerts": sender.work.run(), "mail-deletion": features.mails.deletion.work.run()}
 
 
 def _backlog(base: Foundation) -> MailBacklog:

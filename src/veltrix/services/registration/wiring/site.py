@@ -79,6 +79,11 @@ def page_renderer(base: Foundation, features: Features) -> Pages:
     )
 
 
+def series_pages(base: Foundation, pages: Pages) -> SeriesPages:
+    ports, stores = base.ports, base.stores
+    return SeriesPages(ports.queries, ports.clock, base.links, pages, stores.series, stores.follow_settings)
+
+
 class PublicEvents:
     """The event lists and views for public pages, and the worker that preloads them."""
 
@@ -92,9 +97,7 @@ class PublicEvents:
             base.stores.brandings,
             pages,
             features.websites,
-            SeriesPages(
-                ports.queries, ports.clock, base.links, pages, base.stores.series, base.stores.follow_settings
-            ),
+            series_pages(base, pages),
             base.stores.follow_settings,
         )
         self.views = EventViews(
@@ -159,7 +162,7 @@ def site_handlers(
         pages,
         *_event_pages(base, features, pages, public_events, renderer),
         *_registration_pages(base, features, pages, renderer, bounced_attendees),
-        *_series_pages(base, features, pages, renderer, rebooking),
+        *_rebooking_and_pass_pages(base, features, pages, renderer, rebooking),
         *_ticket_pages(base, features, pages),
     ]
 
@@ -311,14 +314,13 @@ def _added_questions(base: Foundation, features: Features, pages: Pages) -> Adde
     )
 
 
-def _series_pages(
+def _rebooking_and_pass_pages(
     base: Foundation,
     features: Features,
     pages: Pages,
     renderer: RegistrationRenderer,
     rebooking: RebookingSections,
 ) -> list[object]:
-    """Rebooking and passes."""
     actions = features.registrations.actions
     series = features.series
     return [
