@@ -6,6 +6,7 @@ result travels in the command.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 from datetime import date, datetime
 from zoneinfo import ZoneInfo
@@ -14,19 +15,29 @@ from veltrix.domain.commands import MemberProof
 from veltrix.domain.events.event import Event, EventSpec, TicketType
 from veltrix.domain.events.programme import split_ticket_kind_key
 from veltrix.domain.events.times import known_or
+from veltrix.domain.money.pricing import first_step
+from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.features.memberships.store import Match, MembershipStore
 from veltrix.features.memberships.tokens import ProofTokens
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
+from veltrix.ports.paging import all_registrations
+from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 
 
 class MembershipChecks:
     def __init__(
-        self, clock: Clock, event_cache: EventCache, store: MembershipStore, tokens: ProofTokens
+        self,
+        clock: Clock,
+        queries: Queries,
+        event_cache: EventCache,
+        store: MembershipStore,
+        tokens: ProofTokens,
     ) -> None:
+        self._queries = queries
         self._clock = clock
         self._event_cache = event_cache
         self._store = store
@@ -54,6 +65,15 @@ class MembershipChecks:
     async def match_today(self, event: Event, list_id: str, email: str) -> Match:
         today = _local_day(event.spec, self._clock.now_ms())
         return await self._store.match(event.organizer, list_id, email, [today])
+
+    async def ordered(self, event: Event, email: str, without_order: str) -> Counter[str]:
+        """Count the tickets that use up a member's limit, by their first price step, as the decider does."""
+        person = (await self._event_cache.find(event.id)).hashes.person(email)
+        counts = Counter[str]()
+        async for order in all_registrations(self._queries, Filter(event.id, ACTIVE, person=person)):
+            if order.id != without_order:
+                counts.update(first_step(event.spec, key) for key in order.proven_ticket_types())
+        return counts
 
     async def has_list(self, organizer: str, list_id: str) -> bool:
         return await self._store.get(organizer, list_id) is not None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from veltrix.features.reports.selection import ReportDate
 from veltrix.foundation.schemas.figures import FiguresOut
@@ -11,13 +12,14 @@ from veltrix.foundation.schemas.figures import FiguresOut
 class SalesRow(msgspec.Struct):
     """A row of a report's table. `key` is the month, the id of the event or series, the title of the ticket
     type, or the referral. It is empty for orders without a referral and for money without a ticket type, and
-    `*` for the sum of the smallest rows of a long table."""
+    `*` for the sum of the smallest rows of a long table. Only a month has `categories`."""
 
     key: str
     label: str
     day: str | None
     figures: FiguresOut
     year_earlier: FiguresOut | None
+    ticket_types: list[SalesRow] | UnsetType = msgspec.field(default=UNSET, name="categories")
 
 
 class CurrencySales(msgspec.Struct):

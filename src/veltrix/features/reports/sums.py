@@ -26,12 +26,17 @@ class Tables:
     events: Parts = field(default_factory=_no_parts)
     ticket_types: Parts = field(default_factory=_no_parts)
     referrals: Parts = field(default_factory=_no_parts)
+    ticket_types_by_month: defaultdict[str, Parts] = field(default_factory=lambda: defaultdict(_no_parts))
 
     def total(self) -> Figures:
         return total_of(part for parts in self.months.values() for part in parts)
 
     def absorb(self, other: Tables) -> None:
-        for own_table, other_table in zip(self._all(), other._all(), strict=True):
+        pairs = list(zip(self._all(), other._all(), strict=True))
+        pairs += [
+            (self.ticket_types_by_month[month], table) for month, table in other.ticket_types_by_month.items()
+        ]
+        for own_table, other_table in pairs:
             for key, parts in other_table.items():
                 own_table[key] += parts
 
@@ -58,7 +63,9 @@ class Sums:
             tables, event, subtotal = self.by_currency[currency], events[event_id], total_of(parts)
             tables.months[month].append(subtotal)
             tables.events[event.row].append(subtotal)
-            tables.ticket_types[event.ticket_types.get(ticket_type, ticket_type)].append(subtotal)
+            title = event.ticket_types.get(ticket_type, ticket_type)
+            tables.ticket_types[title].append(subtotal)
+            tables.ticket_types_by_month[month][title].append(subtotal)
         for (currency, referral), parts in by_referral.items():
             self.by_currency[currency].referrals[referral].append(total_of(parts))
 

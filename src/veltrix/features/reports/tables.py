@@ -11,7 +11,7 @@ from veltrix.domain.figures import Figures, total_of
 from veltrix.features.reports.periods import Period
 from veltrix.features.reports.schemas import CurrencySales, SalesRow
 from veltrix.features.reports.selection import ListedEvent, SelectedSales
-from veltrix.features.reports.sums import Parts, Sums
+from veltrix.features.reports.sums import Parts, Sums, Tables
 from veltrix.formats.formatting.locales import format_month
 from veltrix.formats.texts import texts
 from veltrix.foundation.schemas.figures import figures_out
@@ -55,14 +55,9 @@ class _TableBuilder:
             total=figures_out(now.total()),
             year_earlier=figures_out(before.total()),
             postponed=figures_out(undated.total()) if undated.months else None,
-            months=self._months(now.months, before.months),
+            months=self._months(now, before),
             events=self._event_rows(now.events),
-            ticket_types=self._ranked(
-                now.ticket_types,
-                before.ticket_types,
-                limits.REPORT_ROWS_MAX,
-                lambda title: title or self._words["no_ticket_type"],
-            ),
+            ticket_types=self._ticket_types(now.ticket_types, before.ticket_types),
             referrals=self._ranked(
                 now.referrals,
                 before.referrals,
@@ -71,12 +66,21 @@ class _TableBuilder:
             ),
         )
 
-    def _months(self, now: Parts, before: Parts) -> list[SalesRow]:
+    def _months(self, now: Tables, before: Tables) -> list[SalesRow]:
         rows = []
         for month in self._period.months():
             key, label = _month_key(month), format_month(month.first.month, self._language, month.first.year)
-            rows.append(_row(key, label, total_of(now[key]), total_of(before[key])))
+            row = _row(key, label, total_of(now.months[key]), total_of(before.months[key]))
+            row.ticket_types = self._ticket_types(
+                now.ticket_types_by_month[key], before.ticket_types_by_month[key]
+            )
+            rows.append(row)
         return rows
+
+    def _ticket_types(self, now: Parts, before: Parts) -> list[SalesRow]:
+        return self._ranked(
+            now, before, limits.REPORT_ROWS_MAX, lambda title: title or self._words["no_ticket_type"]
+        )
 
     def _event_rows(self, now: Parts) -> list[SalesRow]:
         """Return the rows of the events, which mostly had no counterpart a year earlier."""

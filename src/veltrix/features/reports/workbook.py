@@ -11,7 +11,8 @@ from veltrix.foundation.spreadsheets.column_types import ColumnType
 from veltrix.foundation.spreadsheets.xlsx_export import Sheet
 from veltrix.foundation.spreadsheets.xlsx_writer import Column, SheetSpec
 
-_TABLES: Final = ("months", "events", "ticket_types", "referrals")
+_MONTHLY_TYPES: Final = "months_and_ticket_types"
+_TABLES: Final = ("months", "events", "ticket_types", "referrals", _MONTHLY_TYPES)
 _COMPARED_FIGURES: Final = ("tickets", "people", "checked_in", "sales_minor")
 _FIGURES: Final = (*_COMPARED_FIGURES, "due_minor", "to_refund_minor", "received_minor")
 _RARE_FIGURES: Final = ("extras", "reserved_minor", "prepaid_minor", "disputed_minor", "external_minor")
@@ -25,7 +26,7 @@ def report_sheets(report: SalesReport, language: str) -> Iterator[Sheet]:
     rare_figures = [name for name in _RARE_FIGURES if any(getattr(total, name) for total in totals)]
     for table in _TABLES:
         columns = _columns(table, [*_FIGURES, *rare_figures], translations)
-        rows = [_cells(row, currency, columns) for currency, row in _rows(report, table, words)]
+        rows = [_cells(row, currency, month, columns) for currency, month, row in _rows(report, table, words)]
         if not report.complete:
             rows.insert(0, [words["incomplete"], *[None] * (len(columns) - 1)])
         yield Sheet(SheetSpec(columns, "UTC", title=words["tables"][table]), _single_page(rows))
@@ -36,7 +37,9 @@ def _columns(table: str, figures: list[str], translations: Mapping[str, Any]) ->
     words = translations["sales_report"]
     labels = {name: translations["figures"][name.removesuffix("_minor")] for name in figures}
     labels["received_minor"] = words["received"]
-    columns = [Column("name", title=words["tables"][table]), Column("currency", title=words["currency"])]
+    headings = {"month": "months", "name": "ticket_types"} if table == _MONTHLY_TYPES else {"name": table}
+    columns = [Column(name, title=words["tables"][heading]) for name, heading in headings.items()]
+    columns.append(Column("currency", title=words["currency"]))
     columns += [Column(f"figures.{name}", _type_of(name), labels[name]) for name in figures]
     if table == "events":
         columns.insert(1, Column("day", ColumnType.DAY, translations["series"]["date"]))
@@ -47,17 +50,21 @@ def _columns(table: str, figures: list[str], translations: Mapping[str, Any]) ->
     return columns
 
 
-def _rows(report: SalesReport, table: str, words: Mapping[str, Any]) -> Iterator[tuple[str, SalesRow]]:
+def _rows(report: SalesReport, table: str, words: Mapping[str, Any]) -> Iterator[tuple[str, str, SalesRow]]:
+    """Yield each row with its currency, and with its month in the table that has a column for that."""
     for sales in report.currencies:
-        for row in getattr(sales, table):
-            yield sales.currency, row
-        yield sales.currency, SalesRow("", words["total"], None, sales.total, sales.year_earlier)
+        if table == _MONTHLY_TYPES:
+            for month in sales.months:
+                yield from ((sales.currency, month.label, row) for row in month.ticket_types or ())
+        else:
+            yield from ((sales.currency, "", row) for row in getattr(sales, table))
+        yield sales.currency, "", SalesRow("", words["total"], None, sales.total, sales.year_earlier)
         if sales.postponed:
-            yield sales.currency, SalesRow("", words["postponed"], None, sales.postponed, None)
+            yield sales.currency, "", SalesRow("", words["postponed"], None, sales.postponed, None)
 
 
-def _cells(row: SalesRow, currency: str, columns: list[Column]) -> list[Any]:
-    values: dict[str, Any] = {"name": row.label, "currency": currency, "day": row.day}
+def _cells(row: SalesRow, currency: str, month: str, columns: list[Column]) -> list[Any]:
+    values: dict[str, Any] = {"name": row.label, "currency": currency, "month": month, "day": row.day}
     for name in (*_FIGURES, *_RARE_FIGURES):
         values[f"figures.{name}"] = getattr(row.figures, name)
         values[f"year_earlier.{name}"] = getattr(row.year_earlier, name) if row.year_earlier else None

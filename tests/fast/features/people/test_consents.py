@@ -66,6 +66,16 @@ async def test_a_link_withdraws_after_the_event(kind, terms, status):
         assert await given(platform) == []
 
 
+async def test_the_printed_data_has_the_source_and_both_times_of_a_withdrawn_consent():
+    async with running_console() as (platform, _, sign_in):
+        placed = await order(platform, await platform.open_event(form=form()), answers=YES, referral="poster")
+        await skip_to(platform, "2027-02-03")
+        await withdraw_by_link(platform, placed["link"], "Tell Acme")
+        page = await (await sign_in()).open("/console/people/person/data?email=ada%40example.org")
+        assert re.search(r"Source</dt>\s*<dd[^>]*>\s*poster", page)
+        assert re.search(r"No · Given on [^·<]*Jan[^·<]* · Withdrawn on [^·<]*Feb", page)
+
+
 async def test_rules_that_must_be_accepted_are_no_consent():
     async with running_platform() as platform:
         placed = await order(platform, await platform.open_event(form=form(required=True)))

@@ -389,7 +389,7 @@ async def test_the_console_counts_before_it_turns_the_expiry_on():
         await register(platform, await open_event(platform), "Ada")
         await skip_to(platform, "2031-10-01")
         browser = await sign_in()
-        await browser.open("/console/name-expiry")
+        assert "a membership" in await browser.open("/console/name-expiry")
         await browser.send({"months": "6"}, "/console/name-expiry")
         await asyncio.sleep(5)
         assert "1 person would be erased" in await browser.open(browser.page.url.path)

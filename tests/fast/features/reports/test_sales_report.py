@@ -218,13 +218,29 @@ async def test_the_workbook_has_a_sheet_for_each_table():
     async with running_platform() as platform:
         await two_years_of_sales(platform)
         sheets = await workbook(platform)
-        assert list(sheets) == ["Month", "Event", "Ticket type", "Source"]
+        assert list(sheets) == ["Month", "Event", "Ticket type", "Source", "Month and ticket type"]
         january = dict(zip(*sheets["Month"][:2], strict=True))
         expected = {"Month": "January 2028", "Currency": "EUR", "Sales": 50, "Sales a year earlier": 25}
         assert {name: january[name] for name in expected} == expected
         assert sheets["Ticket type"][1][:7] == ["VIP", "EUR", 1, 1, 0, 99, 99]
         for headings, *_, last_row in sheets.values():
-            assert (last_row[0], last_row[headings.index("Sales")]) == ("Total", 174)
+            assert (last_row[headings.index("Currency") - 1] or last_row[0]) == "Total"
+            assert last_row[headings.index("Sales")] == 174
+
+
+async def test_each_month_is_split_by_ticket_type():
+    async with running_platform() as platform:
+        await two_years_of_sales(platform)
+        headings, *rows, _ = (await workbook(platform))["Month and ticket type"]
+        names = ("Month", "Ticket type", "Sales", "Sales a year earlier")
+        assert [tuple(row[headings.index(name)] for name in names) for row in rows] == [
+            ("January 2028", "Standard", 50, 25),
+            ("March 2028", "VIP", 99, 0),
+            ("March 2028", "Standard", 25, 0),
+            ("March 2028", "No ticket type", 0, 0),  # money to refund
+        ]
+        march = (await only_currency(platform.organizer))["months"][2]
+        assert column(march["categories"]) == {"VIP": 9900, "Standard": 2500}
 
 
 @pytest.mark.parametrize(

@@ -121,7 +121,7 @@ def _format_answers(
 ) -> QuestionAnswerPairs:
     """Return (question, answer) pairs for display, with uploaded files as links.
 
-    The answer to a consent question includes when the consent was given or withdrawn.
+    The answer to a consent question includes when the consent was given, and when it was withdrawn.
     `position` is the ticket's position in the order, counted from 1, or 0 for the order's own answers.
     """
     questions = {question.key: question for question in event.form.questions}
@@ -145,16 +145,26 @@ def _format_answers(
         consent = consents.get(f"{key}.{position}" if position else key)
         if question and consent and question.kind in (QuestionKind.PERMISSION, QuestionKind.CONSENT):
             label = agreed_label(consent.text or None, question.label.values.values()) or label
-            changed_at = consent.withdrawn_at or consent.time
-            texts += (
-                visitor.fmt.day(changed_at, event.time_zone),
-                visitor.fmt.time(changed_at, event.time_zone),
-            )
+            if consent.withdrawn_at:
+                texts = [_describe_withdrawal(visitor, consent.time, consent.withdrawn_at, event.time_zone)]
+            else:
+                texts.append(_moment(visitor, consent.time, event.time_zone))
         text = ", ".join(texts)
         if question and question.kind is QuestionKind.FILE and file_name(answer):
             text = Markup('<a href="{}&amp;question={}" download>{}</a>').format(file_url, key, text)
         pairs.append((label, text))
     return pairs
+
+
+def _describe_withdrawal(visitor: Visitor, given_at: str, withdrawn_at: str, time_zone: str) -> str:
+    words = visitor.text["all_people"]
+    given = words["given"].format(day=_moment(visitor, given_at, time_zone))
+    withdrawn = words["withdrawn"].format(day=_moment(visitor, withdrawn_at, time_zone))
+    return f"{visitor.text['people']['false']} · {given} · {withdrawn}"
+
+
+def _moment(visitor: Visitor, time: str, time_zone: str) -> str:
+    return f"{visitor.fmt.day(time, time_zone)}, {visitor.fmt.time(time, time_zone)}"
 
 
 def unsent_refund_minor(payment: BalanceOut) -> int:

@@ -186,7 +186,7 @@ class EventPages:
             return self._pages.redirect(request, context.series_path, referral_query(referral))
         if is_shared and not self._members.is_remembered(request, event):
             return await self._shared_page(request, context, values, step)
-        context = await self._with_member(request, context, values)
+        context = await self._less_ordered(await self._with_member(request, context, values))
         apply_quantities(values, event.spec)
         keep_reserved_seats(values, event.spec, context.reservation)
         code = await self._codes.check(request, context.view, values, context.reservation)
@@ -216,6 +216,11 @@ class EventPages:
         return context._replace(
             member=await self._members.check(request, [context.view.event], values, email)
         )
+
+    async def _less_ordered(self, context: EventContext) -> EventContext:
+        """Offer a member only the remaining tickets. An order skips this, because it may be sent twice."""
+        member = await self._members.less_ordered(context.member, context.view.event, context.reservation)
+        return context._replace(member=member)
 
     async def _reload(
         self, request: HttpRequest, context: EventContext, values: dict[str, str]
@@ -286,7 +291,7 @@ class EventPages:
         added_indexes = apply_quantities(values, spec)
         code = await self._codes.check(request, context.view, values, context.reservation)
         if RERENDER_FIELD in values or code.is_new or context.member.stays_on_tickets:
-            return await self._show_again(request, context, values, code)
+            return await self._show_again(request, await self._less_ordered(context), values, code)
         if code.blocks_form:
             return self._render(request, context, values, code, Feedback(STATUS[code.fault]))
         if feedback := _missing_input(values, added_indexes, spec, self._pages.language(request)):

@@ -16,13 +16,15 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 from urllib.parse import quote
 
 from starlette.requests import cookie_parser
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, MembershipTerms
+from veltrix.domain.money.pricing import first_step
+from veltrix.domain.orders.registration import Registration
 from veltrix.features.memberships.checks import MembershipChecks
 from veltrix.features.memberships.proofs import TOKEN_FIELD, Destination, MembershipProofs
 from veltrix.features.memberships.tokens import ProofTokens, ProvenAddress
@@ -56,15 +58,15 @@ class MemberPanel(NamedTuple):
     status: int = 200
     list_name: str = ""
     """Empty if the list was deleted."""
-    ends_early: bool = False
-    """Whether the proven address has a membership today, but not on the ticket's first day."""
+    refusal: Literal["", "not_valid", "ends_early"] = ""
+    """The key of the text that says why a proven address does not unlock the ticket type."""
 
 
 class MemberCheck(NamedTuple):
     """What the checkout knows about the visitor's memberships."""
 
     email: str = ""
-    """The proven address, if any."""
+    """The proven address, if it is a member's."""
     allowances: Mapping[str, int] = MappingProxyType({})
     """How many tickets of each unlocked type the visitor may order."""
     panel: MemberPanel | None = None
@@ -73,6 +75,8 @@ class MemberCheck(NamedTuple):
     is_expired: bool = False
     cookie: tuple[bytes, bytes] | None = None
     """The header that makes the device remember or forget the address."""
+    used_up: frozenset[str] = frozenset()
+    """The ticket types that are locked again, because the member has as many as allowed."""
 
 
 NO_MEMBER: Final = MemberCheck()
@@ -128,9 +132,12 @@ class MemberChecks:
         is_acting = any(fields[name] for name in ("for", "email", "code", "step"))
         if panel is not None:
             panel = await self._described(panel, event_by_type[type_key], proof)
+        is_expired = bool(token) and proof is None
+        # A link or cookie outlasts an erasure, so the address in it is shown only while a list has it.
+        if proof is not None and not await self._is_member(event_by_type, proof.email):
+            proof = None
         cookie = None if is_framed(request) else self._new_cookie(request, organizer, panel, proof)
         if proof is None:
-            is_expired = bool(token)
             return MemberCheck(
                 panel=panel, stays_on_tickets=is_acting or is_expired, is_expired=is_expired, cookie=cookie
             )
@@ -143,14 +150,36 @@ class MemberChecks:
             values[QUANTITY_PREFIX + type_key] = "1"
         return MemberCheck(proof.email, allowances, panel, is_acting, cookie=cookie)
 
+    async def less_ordered(
+        self, member: MemberCheck, event: Event, reservation: Registration | None
+    ) -> MemberCheck:
+        """Lower the allowances by the member's orders, except the reservation that the visitor replaces."""
+        spec = event.spec
+        if not member.allowances or spec.sells_passes:
+            return member
+        ordered = await self._checks.ordered(event, member.email, reservation.id if reservation else "")
+        left = {
+            each.key: member.allowances[each.key] - ordered[first_step(spec, each.key)] // (each.admits or 1)
+            for each in spec.ticket_types
+            if each.key in member.allowances
+        }
+        allowances = {key: count for key, count in left.items() if count > 0}
+        return member._replace(allowances=allowances, used_up=frozenset(left.keys() - allowances.keys()))
+
+    async def _is_member(self, event_by_type: Mapping[str, Event], email: str) -> bool:
+        for type_key, event in event_by_type.items():
+            if (await self._checks.match_today(event, _terms(event, type_key).list_id, email)).memberships:
+                return True
+        return False
+
     async def _described(self, panel: MemberPanel, event: Event, proof: ProvenAddress | None) -> MemberPanel:
         """Add what the panel says about the list, and about a proven address that does not unlock it."""
         list_id = _terms(event, panel.ticket_type).list_id
-        match = None if proof is None else await self._checks.match_today(event, list_id, proof.email)
-        return panel._replace(
-            list_name=await self._checks.list_name(event.organizer, list_id),
-            ends_early=match is not None and match.memberships > 0,
-        )
+        panel = panel._replace(list_name=await self._checks.list_name(event.organizer, list_id))
+        if proof is None:
+            return panel
+        match = await self._checks.match_today(event, list_id, proof.email)
+        return panel._replace(refusal="ends_early" if match.memberships else "not_valid")
 
     def _new_cookie(
         self, request: HttpRequest, organizer: str, panel: MemberPanel | None, proof: ProvenAddress | None

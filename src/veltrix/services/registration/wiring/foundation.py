@@ -305,7 +305,9 @@ class Foundation:
 
     def _build_membership_checks(self) -> tuple[ProofTokens, MembershipChecks]:
         tokens = ProofTokens(self.signer, self.ports.clock)
-        return tokens, MembershipChecks(self.ports.clock, self.event_cache, self.stores.memberships, tokens)
+        return tokens, MembershipChecks(
+            self.ports.clock, self.ports.queries, self.event_cache, self.stores.memberships, tokens
+        )
 
     def _build_mail_checks(self) -> tuple[MailStates, DeliverabilityChecker]:
         states = MailStates(self.ports.clock, self.settings, self.stores.mail_accounts, self.notification)

@@ -16,9 +16,11 @@ from tests.support.memberships.buying import (
     link_in,
     member_mails,
     member_type,
+    order_as_member,
     prove,
     store_of,
 )
+from tests.support.people import erase_everywhere
 from tests.support.platform import running_platform
 from tests.support.series.date_changes import create_rebookable_series
 from tests.support.site.outline import Outline
@@ -80,6 +82,7 @@ async def test_the_page_is_the_same_for_a_stranger(platform):
         for email in (ADA, "bob@example.org")
     ]
     assert "Check your mail" in for_member
+    assert "ask the organizer which address is on the list" in for_stranger
     assert for_member == for_stranger
 
 
@@ -150,7 +153,43 @@ async def test_a_membership_that_ends_before_the_event_is_explained(platform):
         assert 'name="n.member"' not in page.text
     await end_memberships(platform, "bo@example.org")
     page = await platform.public.get(link_in(mail))
-    assert "bo@example.org has no membership that is valid for this ticket" in words(page.text)
+    assert "Your address has no membership that is valid for this ticket" in words(page.text)
+
+
+async def test_after_an_erasure_neither_the_link_nor_the_device_shows_the_address(platform):
+    path = f"/e/{await platform.open_event(**club_event())}"
+    sent = await request_mail(platform, path, member_remember="1")
+    link = link_in(await mailed_text(platform))
+    cookie = cookie_from(await platform.public.get(link, headers=cookie_from(sent)))
+    platform.public.cookies.clear()
+    await erase_everywhere(platform)
+
+    by_link = await platform.public.get(link)
+    assert "Your address has no membership" in words(by_link.text)
+    assert "ada@" not in by_link.text + (await platform.public.get(path, headers=cookie)).text
+    assert (await platform.organizer.get("/v1/people/export", params={"email": ADA})).json()["mails"] == []
+
+
+async def test_a_member_is_offered_only_the_tickets_that_earlier_orders_leave(platform):
+    event = await platform.open_event(**club_event(member_type(per_member=2)))
+    proof = await prove(platform, event)
+    query = {"member": proof, "n.member": "1"}
+    assert (await order_as_member(platform, event, proof)).is_success
+    page = await platform.public.get(f"/e/{event}", params=query)
+    assert 'max="1"' in re.search(r'<input[^>]*name="n.member"[^>]*>', page.text)[0]
+
+    details = await platform.public.get(f"/e/{event}", params=query | {"step": "details"})
+    first, repeated = [await submit(platform, details, name="Ada", email=ADA, again="yes") for _ in range(2)]
+    assert first.headers["location"] == repeated.headers["location"]
+    for step in ("tickets", "details"):
+        page = await platform.public.get(f"/e/{event}", params=query | {"step": step})
+        assert "You already have all your member tickets" in words(page.text)
+        assert 'name="n.std"' in page.text
+        assert 'name="n.member"' not in page.text and "I am a member" not in page.text
+
+    order = (await registrations(platform, event))[0]
+    assert (await platform.organizer.post(f"/v1/registrations/{order['id']}/cancel")).is_success
+    assert 'name="n.member"' in (await platform.public.get(f"/e/{event}", params=query)).text
 
 
 async def test_a_closed_event_offers_only_the_proof_and_says_if_its_list_is_gone(platform):
