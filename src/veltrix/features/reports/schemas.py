@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import msgspec
-from msgspec import UNSET, UnsetType
 
 from veltrix.features.reports.selection import ReportDate
 from veltrix.foundation.schemas.figures import FiguresOut
@@ -12,14 +11,19 @@ from veltrix.foundation.schemas.figures import FiguresOut
 class SalesRow(msgspec.Struct):
     """A row of a report's table. `key` is the month, the id of the event or series, the title of the ticket
     type, or the referral. It is empty for orders without a referral and for money without a ticket type, and
-    `*` for the sum of the smallest rows of a long table. Only a month has `categories`."""
+    `*` for the sum of the smallest rows of a long table."""
 
     key: str
     label: str
     day: str | None
     figures: FiguresOut
     year_earlier: FiguresOut | None
-    ticket_types: list[SalesRow] | UnsetType = msgspec.field(default=UNSET, name="categories")
+
+
+class MonthSales(SalesRow):
+    """A month's row, and the rows of the ticket types that add up to it."""
+
+    ticket_types: list[SalesRow] = msgspec.field(name="categories")
 
 
 class CurrencySales(msgspec.Struct):
@@ -32,7 +36,7 @@ class CurrencySales(msgspec.Struct):
     total: FiguresOut
     year_earlier: FiguresOut
     postponed: FiguresOut | None
-    months: list[SalesRow]
+    months: list[MonthSales]
     events: list[SalesRow]
     ticket_types: list[SalesRow] = msgspec.field(name="categories")
     referrals: list[SalesRow]

@@ -9,7 +9,7 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.domain.figures import Figures, total_of
 from veltrix.features.reports.periods import Period
-from veltrix.features.reports.schemas import CurrencySales, SalesRow
+from veltrix.features.reports.schemas import CurrencySales, MonthSales, SalesRow
 from veltrix.features.reports.selection import ListedEvent, SelectedSales
 from veltrix.features.reports.sums import Parts, Sums, Tables
 from veltrix.formats.formatting.locales import format_month
@@ -66,15 +66,13 @@ class _TableBuilder:
             ),
         )
 
-    def _months(self, now: Tables, before: Tables) -> list[SalesRow]:
+    def _months(self, now: Tables, before: Tables) -> list[MonthSales]:
         rows = []
         for month in self._period.months():
             key, label = _month_key(month), format_month(month.first.month, self._language, month.first.year)
-            row = _row(key, label, total_of(now.months[key]), total_of(before.months[key]))
-            row.ticket_types = self._ticket_types(
-                now.ticket_types_by_month[key], before.ticket_types_by_month[key]
-            )
-            rows.append(row)
+            figures, year_earlier = (figures_out(total_of(tables.months[key])) for tables in (now, before))
+            by_type = self._ticket_types(now.ticket_types_by_month[key], before.ticket_types_by_month[key])
+            rows.append(MonthSales(key, label, None, figures, year_earlier, by_type))
         return rows
 
     def _ticket_types(self, now: Parts, before: Parts) -> list[SalesRow]:

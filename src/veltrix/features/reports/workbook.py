@@ -55,7 +55,7 @@ def _rows(report: SalesReport, table: str, words: Mapping[str, Any]) -> Iterator
     for sales in report.currencies:
         if table == _MONTHLY_TYPES:
             for month in sales.months:
-                yield from ((sales.currency, month.label, row) for row in month.ticket_types or ())
+                yield from ((sales.currency, month.label, row) for row in month.ticket_types)
         else:
             yield from ((sales.currency, "", row) for row in getattr(sales, table))
         yield sales.currency, "", SalesRow("", words["total"], None, sales.total, sales.year_earlier)

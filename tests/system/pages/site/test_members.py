@@ -60,6 +60,10 @@ async def test_a_member_needs_one_mail_for_two_weeks(tmp_path):
             await tab.open(f"{url}/e/{events[1]}")
             await tab.run(ADD_TICKET.format(key="member"))
             await order(tab)
+
+            await tab.open(f"{url}/e/{events[1]}")
+            assert "You already have all your member tickets" in await tab.run("document.body.innerText")
+            await check_page(tab)
             assert tab.errors == []
         orders = [each for event in events[:2] for each in await registrations(platform, event)]
         assert [[ticket["category"] for ticket in each["seats"]] for each in orders] == [
