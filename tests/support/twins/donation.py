@@ -62,7 +62,8 @@ _IN_A_LIST = re.compile(r"\b(1\s×\s)?gift[,;· ]+(?=\d+\s×|std|kid|vip|family)
 _FRAME = re.compile(r"AMOUNT\(0\)|<(td|path) .*")
 """What remains of a removed line in a mail, and the drawings of ticket codes."""
 _TICKET_NUMBER = re.compile(
-    r"(seat[=-]|add=|(?:seat|add|s\d+\.key) value=|ticket[s/-]+|(?:with|spot)\.|/cancel|UID:\w+-)\d+"
+    r"(seat[=-]|add=|(?:seat|add|present|s\d+\.key) value=|ticket[s/-]+|(?:with|spot|came)\."
+    r"|/cancel|UID:\w+-)\d+"
     r"|(T1)\w{3}(?: \w{5}){4}|(name=(?:key|seen\w*) value=).*|\b\d+(?=\.(?:name|email|answer))"
 )
 _AMOUNT_FIELD = re.compile(

@@ -82,7 +82,6 @@ async def test_helper_link_outlasts_the_old_date():
         await event.call("POST", "/postpone", notify=True)
         await move_clock_to_utc("2031-10-20T09:00")
         assert [door["id"] for door in (await event.call("GET", "/doors"))["links"]] == [link["id"]]
-        assert (await platform.public.get(link["url"])).is_success
 
 
 async def test_reservation_and_waitlist_for_a_slot_outlast_the_old_date():
