@@ -33,6 +33,7 @@ from tests.support.released.stored import ExpectedChange
 from tests.support.twins.comparison import MISSING
 from tests.support.twins.installation import Installation
 from tests.support.twins.outputs import MAIL, Output, Outputs
+from veltrix.formats.texts import texts
 
 _STEPS = (
     *(ticket_steps.order, ticket_steps.add_meal, ticket_steps.add_ticket, ticket_steps.rebook),
@@ -187,11 +188,11 @@ def _return_dialog(page: bytes) -> Json:
     With a donation, an order's only ticket can be returned in two ways, which must agree.
     """
     document = lxml.html.document_fromstring(page or b"<html/>")
-    options = set[str]()
+    options, other_dates_stay = set[str](), texts("en", "pages")["several_stay"]
     for option in document.find_class("option"):
         if not _DONATION.search(option.xpath("string(.//button)")):
             refund = _AMOUNT.search(option.xpath("string(.//p[@class='big'])"))
-            consequence = " ".join(option.xpath("string(.//form/p)").split())
+            consequence = " ".join(option.xpath("string(.//form/p)").replace(other_dates_stay, "").split())
             options.add(f"{_remainder(refund[0] if refund else '0')} {consequence}")
     return {"title": document.xpath("string(//h1)"), "options": sorted(options)} if options else {}
 
@@ -256,8 +257,8 @@ class WithoutDonations(Installation):
         if sold:
             await self._donate(event, invitations[0]["url"].rpartition("/")[2] if invited.ok else "")
         await player.settle()
-        texts = {"en": {"subject": _SUBJECT, "text": "It is 1234."}}
-        await player.request_ok("POST", f"{path}/messages", {"texts": texts, "send": {"when": "now"}})
+        message = {"en": {"subject": _SUBJECT, "text": "It is 1234."}}
+        await player.request_ok("POST", f"{path}/messages", {"texts": message, "send": {"when": "now"}})
         await player.settle()
 
     async def _donate(self, event: str, invitation: str) -> None:
