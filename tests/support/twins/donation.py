@@ -133,11 +133,13 @@ class _DonatingGuests(_Guests):
 
 class _FilteredOutput(Output):
     def content(self) -> dict[str, Any]:
-        content = super().content()
-        if "sales-report-workbook" in self.label:  # donations are extras, and may be the only ones
+        content = _masked(_without_lines(super().content(), _DONATION))
+        if "sales-report-workbook" in self.label:
+            # Some columns appear only if they are not zero, which a donation alone can cause.
             for row in chain.from_iterable(content["body"].values()):
-                row.pop("Extras", None)
-        return _masked(_without_lines(content, _DONATION))
+                for name in [name for name in row if name == "Extras" or row[name] in (name, "AMOUNT(0)")]:
+                    del row[name]
+        return content
 
 
 class _FilteredOutputs(Outputs):

@@ -92,9 +92,9 @@ async def test_a_donor_who_passes_on_the_last_ticket_is_only_a_donor(ticket):
         (mail,) = (mail for mail in harness.mailbox.sent.values() if "was passed on" in mail_text(mail))
         assert mail.recipient == "ada@example.org" and b"method=CANCEL" in mail.content
         texts = {"en": {"subject": "Thanks", "text": "Thank you."}}
-        for category, name in ("gift", "ada"), ("std", "bob"):
+        for type_key, name in ("gift", "ada"), ("std", "bob"):
             message = event.call(
-                "POST", "/messages", to={"category": category}, texts=texts, send={"when": "now"}
+                "POST", "/messages", to={"category": type_key}, texts=texts, send={"when": "now"}
             )
             assert list(await mails_after(harness, message)) == [name]
 
