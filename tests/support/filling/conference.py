@@ -495,7 +495,7 @@ async def _messages(platform: RemotePlatform, event: str) -> None:
         message = {"texts": texts, "to": {"category": "regular"}, "guests": False, "send": send_when}
         await platform.api("acme", "POST", f"/v1/events/{event}/messages", message)
     news = {"texts": {"en": {"subject": "Next year", "text": "Hello {{ name }}"}}, "to": {"followers": True}}
-    for send_when in (None, {"when": "now"}):
+    for send_when in ({"when": "at", "time": "2031-03-01T09:00:00+01:00"}, {"when": "now"}):
         await platform.api("acme", "POST", "/v1/news", news | {"send": send_when})
 
 

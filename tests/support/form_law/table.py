@@ -35,6 +35,7 @@ EXAMPLES = {
     "printForm.*: (width|height)": "70",
     "(changeSeatingPlan|setPriceArea).*: selection": "A: 1",
     "changeMessage.*: when": "before_start",
+    "changeNews.*: when": "at",
     "changeSeriesCalendar: until": "2031-07-01",
     "closeSeriesPeriod: from": "2031-03-24",
     "closeSeriesPeriod: to": "2031-03-26",
@@ -94,7 +95,7 @@ COMPANIONS = {
     ".*Message.*: before_start.days": {"when": "before_start"},
     ".*Message.*: after_end.days": {"when": "after_end"},
     "changeMessage.*: form": {"action": "sure"},
-    "changeNews.*: form": {"action": "draft"},
+    "changeNews.*: form": {"action": "sure"},
     "saveMailAccount.*: form": {
         "password": "law-secret",
         "username": "law",
