@@ -249,7 +249,7 @@ async def test_erasure_leaves_no_trace_of_mails_exports_or_bounces(platform: Ser
             "only others' mails may stay"
         )
         after = (await client.get("/v1/people/export", params={"email": EMAIL})).json()
-        assert after["events"] == []
+        assert after["events"][0]["decisions"][0]["data"] is None
         assert NAME not in str(after)
         assert [(choice["category"], choice["reason"]) for choice in after["choices"]] == [("*", "bounce")]
         new_order = await http.post(path, json=body, headers={"idempotency-key": key_of(2)})

@@ -10,7 +10,7 @@ from __future__ import annotations
 from veltrix.features.invitations.removal import InvitationRemoval
 from veltrix.features.invitations.store import KIND, InvitationStore
 from veltrix.features.privacy.data_subject import DataSubject
-from veltrix.features.privacy.export_schemas import KeptInvitation, PersonExport
+from veltrix.features.privacy.export_schemas import KeptEvent, KeptInvitation, PersonExport
 from veltrix.features.privacy.stores import PersonalDataStore
 from veltrix.formats.formatting.email_addresses import canonical_email
 from veltrix.foundation.commands.event_cache import EventCache
@@ -34,8 +34,12 @@ class InvitationData(PersonalDataStore):
             for event_data in subject.events
         }
         async for event, (invitation, message) in self._store.of_person(subject.organizer, hashes):
-            cached_event = await self._event_cache.find(event)
-            export.include_event(cached_event.event, invitation.person).invitation = KeptInvitation(
+            if all(exported_event.event != event for exported_event in export.events):
+                title = (await self._event_cache.find(event)).event.spec.title.best()
+                export.events.append(
+                    KeptEvent(event, title, invitation.person, registrations=[], decisions=[], notices=[])
+                )
+            export.of_event(event).invitation = KeptInvitation(
                 invitation.name,
                 invitation.email,
                 invitation.locale,

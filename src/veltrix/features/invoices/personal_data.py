@@ -13,8 +13,8 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.billing import invoices_of, order_awaiting_invoice
 from veltrix.features.invoices.issuing import InvoiceService
-from veltrix.features.privacy.data_subject import DataSubject, SubjectEventData
-from veltrix.features.privacy.export_schemas import PersonExport, PersonInvoice
+from veltrix.features.privacy.data_subject import DataSubject
+from veltrix.features.privacy.export_schemas import PersonExport
 from veltrix.features.privacy.stores import PersonalDataStore
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.schemas.registration_responses import Erased, KeptInvoice
@@ -30,18 +30,13 @@ class InvoiceData(PersonalDataStore):
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
         """Export the invoices issued while the person was the contact, even after a ticket transfer."""
         for event_data in subject.events:
-            export.of_event(event_data.cached_event.event.id).invoices += await self._invoices_in(event_data)
-        for event_data in subject.erased_events:
-            if retained := [invoice for invoice in await self._invoices_in(event_data) if invoice.buyer]:
-                export.include_event(event_data.cached_event.event, event_data.person).invoices += retained
-
-    async def _invoices_in(self, event_data: SubjectEventData) -> list[PersonInvoice]:
-        invoices = []
-        versions = event_data.registration_snapshots()
-        for registration in event_data.registrations:
-            if holders := {version.holder for version in versions if version.id == registration.id}:
-                invoices += await self._invoices.export_person_invoices(registration, holders)
-        return invoices
+            event_export = export.of_event(event_data.cached_event.event.id)
+            versions = event_data.registration_snapshots()
+            for registration in event_data.registrations:
+                if holders := {version.holder for version in versions if version.id == registration.id}:
+                    event_export.invoices += await self._invoices.export_person_invoices(
+                        registration, holders
+                    )
 
     async def erase(self, subject: DataSubject) -> None:
         """Delete the person's own billing addresses for invoices that were never issued."""

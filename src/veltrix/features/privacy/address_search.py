@@ -4,7 +4,7 @@ Each event hashes addresses under its own key, so that the ledger does not revea
 address is therefore hashed once for each event, and the hashes are looked up together.
 
 An encrypted index across events could not be complete: of an erased person or an old refused request, only
-the event's hash remains, and an export must still list the person's invoices and the request.
+the event's hash remains, and an export must still list their decisions.
 """
 
 from __future__ import annotations

@@ -52,7 +52,7 @@ from veltrix.features.registrations.booked_occurrences import BookingLookup
 from veltrix.formats.encoding.encryption import AddressHashes, Person, PersonalData
 from veltrix.formats.encoding.file_answers import shown_answers
 from veltrix.formats.formatting.email_addresses import canonical_email, same_email, stored_email_forms
-from veltrix.foundation.commands.event_cache import EventCache
+from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.foundation.schemas.registration_requests import email_spellings
 from veltrix.foundation.schemas.registration_responses import (
@@ -119,7 +119,7 @@ class PersonalDataExportOperations:
         ORGANIZER,
         "Everything that your events store about an e-mail address: registrations, the data of each "
         "request, notices with their attempts, mail preferences, invoices, payments, bank accounts, wallet "
-        "devices, and seats that others registered for them. Of erased orders, only invoices are listed.",
+        "devices, and seats that others registered for them.",
         scope=Scope.READ,
         masks_ibans=True,
         returns="The data",
@@ -136,23 +136,17 @@ class PersonalDataExportOperations:
             raise invalid_query("email", "missing")
         email = email_spellings("query:email", query["email"])[0]
         exports, subject_events = list[KeptEvent](), list[SubjectEventData]()
-        erased_events = list[SubjectEventData]()
         search = AddressSearch(self._queries, self._vault, email)
         async for hash_keys in self._hash_keys(organizer, query.get("event")):
             await search.search(hash_keys)
         for event, event_matches in sorted(search.matches.items()):
-            cached_event = await self._event_cache.find(event)
-            event_data = await find_event_data(self._queries, cached_event, cached_event.hashes.person(email))
-            erased_events.append(
-                event_data.split_off_erased({match.registration.id for match in event_matches})
+            export, subject_data = await self._export_address(
+                await self._event_cache.find(event), email, event_matches
             )
-            export, subject_data = await self._export_address(event_data, email, event_matches)
             if export.registrations or export.decisions or export.tickets:
                 exports.append(export)
                 subject_events += subject_data
-        subject = DataSubject(
-            organizer, email, subject_events, hashes=search.hashes, erased_events=erased_events
-        )
+        subject = DataSubject(organizer, email, subject_events, hashes=search.hashes)
         records = [] if "event" in query else await self._records.of_person(organizer, email)
         return await self._response(subject, exports, records)
 
@@ -273,11 +267,11 @@ class PersonalDataExportOperations:
         yield [(event, cached_event.event.hash_key)]
 
     async def _export_address(
-        self, event_data: SubjectEventData, email: str, found: Iterable[Match]
+        self, cached_event: CachedEvent, email: str, found: Iterable[Match]
     ) -> tuple[KeptEvent, list[SubjectEventData]]:
         """Export what an event stores about an address, whether it is a contact's or an attendee's."""
         is_persons_email = email_matcher(email)
-        cached_event = event_data.cached_event
+        event_data = await find_event_data(self._queries, cached_event, cached_event.hashes.person(email))
         export = await self._export_person(event_data, event_data.own_registrations, by_link=False)
         subject_events = [event_data]
         _remove_hash_collisions(export, event_data, email)

@@ -7,16 +7,16 @@ starts from her history: the outcomes ("decisions") of all commands stored under
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from veltrix.domain.commands import KIND_OF, AttributeKey, ErasePerson
+from veltrix.domain.commands import KIND_OF, AttributeKey
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.orders import orders_of_person
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.outcomes import Decision, Outcome, split_keys
+from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.statement import Statement, orders_statement
 from veltrix.features.registrations.transfers import follow_transfers
 from veltrix.foundation.commands.buyers import BuyerContact, corrected_buyer
@@ -80,30 +80,6 @@ class SubjectEventData:
         }
         return {version for version in versions if version + 1 not in (registration.corrected or ())}
 
-    def split_off_erased(self, readable_ids: Collection[str]) -> SubjectEventData:
-        """Remove what the person's last erasure covered, and return it.
-
-        The hash stays in the ledger, but must not tell anybody what an erased person once ordered. What
-        remains are the registrations for which the person has given data again, and those of `readable_ids`.
-        """
-        erasure_offsets = [
-            decision.offset
-            for decision, _ in self.decisions
-            if decision.kind == KIND_OF[ErasePerson] and decision.outcome is Outcome.ACCEPTED
-        ]
-        erased = SubjectEventData(self.cached_event, self.person, decisions=[])
-        if not erasure_offsets:
-            return erased
-        later = [decided for decided in self.decisions if decided[0].offset > erasure_offsets[-1]]
-        current_ids = {*readable_ids, *(decision.subject for decision, _ in later if decision.key_id)}
-        erased.decisions = self.decisions
-        erased.registrations = [each for each in self.registrations if each.id not in current_ids]
-        erased_ids = {registration.id for registration in erased.registrations}
-        self.decisions = [decided for decided in later if decided[0].subject not in erased_ids]
-        self.registrations = [each for each in self.registrations if each.id in current_ids]
-        self.orders = {order for each in self.registrations for order in orders_of_person(each, self.person)}
-        return erased
-
     def statement(self, registration: Registration) -> Statement:
         """Return the person's share of the registration's charges, payments and refunds."""
         return orders_statement(self.orders, [(self.cached_event.event, registration)])
@@ -139,8 +115,6 @@ class DataSubject:
     """Addresses that were later corrected to `email`. Only erasures use them."""
     hashes: Mapping[str, str] = field(default_factory=dict)
     """For an export by address, the person's hash by event id, including events without their data."""
-    erased_events: Sequence[SubjectEventData] = ()
-    """For an export by address, what erasures have covered. Only data that is kept by name is exported."""
 
     @property
     def emails(self) -> list[str]:

@@ -11,7 +11,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain.accounts.account import MoneySource
-from veltrix.domain.events.event import Event, EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.features.messaging.message_schemas import MessageWords
 from veltrix.formats.encoding.encryption import Answer as FormAnswer
 from veltrix.formats.encoding.encryption import Person
@@ -248,10 +248,3 @@ class PersonExport(msgspec.Struct):
 
     def of_event(self, event: str) -> KeptEvent:
         return next(kept for kept in self.events if kept.event == event)
-
-    def include_event(self, event: Event, person: str) -> KeptEvent:
-        """Return the event's entry, which is added if the person has no orders or requests there."""
-        if all(kept.event != event.id for kept in self.events):
-            title = event.spec.title.best()
-            self.events.append(KeptEvent(event.id, title, person, registrations=[], decisions=[], notices=[]))
-        return self.of_event(event.id)

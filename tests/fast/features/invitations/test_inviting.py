@@ -290,7 +290,7 @@ async def test_unregistered_invitee_is_covered_by_data_export_and_erasure():
         export = (
             await platform.organizer.get("/v1/people/export", params={"email": "ada@example.org"})
         ).json()
-        assert export["events"] == []
+        assert ["invitation" in event_data for event_data in export["events"]] == [False]
         assert export["mails"] == []
         assert (await platform.public.get(f"/v1/invitations/{link}")).status_code == 404
         assert await inviter.answers() == {"grace": "none"}

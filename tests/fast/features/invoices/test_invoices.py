@@ -36,7 +36,6 @@ from tests.support.invoices.business import (
     text_of_pdf,
 )
 from tests.support.payments.shop import eventually, online_shop, start_online_payment
-from tests.support.people import erase_everywhere
 from tests.support.platform import local_today, new_idempotency_key, order_body, running_platform
 from tests.support.site.order_page import fetch_page_text
 from veltrix.adapters.system import SystemClock
@@ -540,19 +539,6 @@ async def test_data_export_has_issued_and_requested_invoices_even_after_transfer
         )
         assert sorted(await invoices_of("ada"), key=str) == sorted(expected, key=str)
         assert await invoices_of("bo") == []
-
-
-async def test_data_export_of_an_erased_person_has_only_the_invoice():
-    async with invoicing_platform() as (platform, event):
-        _, link = await register_buyer(platform, event)
-        await request_invoice(platform, link)
-        await erase_everywhere(platform)
-        export = await platform.organizer.get("/v1/people/export", params={"email": "ada@example.org"})
-        (kept,) = export.json()["events"]
-        assert [invoice["buyer"]["name"] for invoice in kept["invoices"]] == [COMPANY["name"]]
-        assert (
-            kept["registrations"] == kept["decisions"] == kept["notices"] == export.json()["payments"] == []
-        )
 
 
 async def test_an_address_for_an_invoice_that_was_never_written_is_erased():

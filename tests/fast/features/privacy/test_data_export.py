@@ -222,7 +222,10 @@ async def test_export_after_erasure_has_no_personal_data(platform: Platform):
             break
         await until(lambda: True)
     report = await export(platform, email="ada@example.org")
-    assert report["events"] == []
+    [event_data] = report["events"]
+    assert all(decision["data"] is None for decision in event_data["decisions"])
+    assert sum(decision["erased"] for decision in event_data["decisions"]) == 3
+    assert event_data["registrations"][0]["contact"] is None
     for personal_text in ("King", "vegan"):
         assert personal_text not in str(report)
 

@@ -168,7 +168,7 @@ async def test_a_guest_is_erased_and_nobody_else(platform: Platform):
     assert [ticket["answers"] for ticket in tickets] == [{"diet": "Ada"}, {}, {"diet": "Hugo Guest"}]
     assert (await platform.organizer.get(f"/v1/registrations/{other}")).json()["contact"]["name"] == "Eve"
     assert await search_by_email(platform, event, GINA["email"]) == []
-    assert (await export_person(platform, GINA["email"]))["events"] == []
+    assert (await export_person(platform, GINA["email"]))["events"][0]["seats"] == []
     assert len(await search_by_email(platform, event, HUGO["email"])) == 2
     await erase(platform, event, "ada@example.org")  # re-encrypted data still belongs to the contact
     assert "Ada" not in await decryptable_data(platform, event)

@@ -50,7 +50,6 @@ async def test_a_person_is_found_and_erased_after_the_dialog_has_said_what_is_op
         await asyncio.sleep(3)
         assert "erased from the whole organization" in await owner.open(owner.page.url.path)
         assert "No orders under this address" in await owner.open(f"/console/people/person?{ADA}")
-        assert "Tempest" not in await owner.open(f"/console/people/person/data?{ADA}")
 
 
 async def test_a_name_without_an_address_leads_to_its_order():
