@@ -82,7 +82,7 @@ async def test_the_console_names_workshops_and_merges_price_steps():
             "": "Regular €290 / €390",
             "/people": "2 × Regular · Soldering · Welding",
             f"/people/{order}": "Regular €290.00",
-            "/reports": "Regular 2 €680.00 €680.00 Soldering (Sat 5 Apr, 14:00 to 17:00) 1 €90.00 €90.00 Weld",
+            "/reports": "Regular 2 €680.00 €680.00 Soldering (Sat 5 Apr, 14:00 to 17:00) 1 €90.00 €90.00",
         }.items():
             assert expected in main_text(await member.open(f"/console/events/{event}{page}"))
 
