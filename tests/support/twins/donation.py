@@ -63,9 +63,9 @@ _IN_A_LIST = re.compile(r"\b(1\s×\s)?gift[,;· ]+(?=\d+\s×|std|kid|vip|family)
 _FRAME = re.compile(r"AMOUNT\(0\)|<(td|path) .*")
 """What remains of a removed line in a mail, and the drawings of ticket codes."""
 _TICKET_NUMBER = re.compile(
-    r"(seat[=-]|add=|(?:seat|add|present|s\d+\.key) value=|ticket[s/-]+|(?:with|spot|came)\."
+    r"(seat[=-]|add=|(?:seat|add|s\d+\.key) value=|ticket[s/-]+|(?:with|spot|came)\."
     r"|/cancel|UID:\w+-)\d+"
-    r"|(T1)\w{3}(?: \w{5}){4}|(name=(?:key|seen\w*) value=).*|\b\d+(?=\.(?:name|email|answer))"
+    r"|(T1)\w{3}(?: \w{5}){4}|(name=(?:key|present|seen\w*) value=).*|\b\d+(?=\.(?:name|email|answer))"
 )
 _AMOUNT_FIELD = re.compile(
     r"(?!fee_|tax_).*_minor|total|paid|due|Price in total|Paid|Still owed|Sales|Due|To refund"
@@ -96,7 +96,8 @@ async def transfer(player: Player, choose: Chooser):
     has_guests = any(ticket["attendee"] for ticket in order.tickets)
     changes_contact = has_guests or order.data["status"] == "waitlisted"
     kind = choose(["one seat", "an offer", *["all tickets"] * changes_contact])
-    ticket = None if kind == "all tickets" else choose(order.tickets, lambda ticket: ticket["category"])
+    # Lists show people in the order of their first item, which may be the donation.
+    ticket = None if kind == "all tickets" else choose(order.tickets[1:], lambda ticket: ticket["category"])
     return await ticket_steps.pass_on(player, choose, actor, kind, ticket)
 
 
@@ -133,13 +134,14 @@ class _DonatingGuests(_Guests):
 
 class _FilteredOutput(Output):
     def content(self) -> dict[str, Any]:
-        content = _masked(_without_lines(super().content(), _DONATION))
+        content = super().content()
         if "sales-report-workbook" in self.label:
             # Some columns appear only if they are not zero, which a donation alone can cause.
             for row in chain.from_iterable(content["body"].values()):
-                for name in [name for name in row if name == "Extras" or row[name] in (name, "AMOUNT(0)")]:
-                    del row[name]
-        return content
+                for name, cell in list(row.items()):
+                    if _DONATION.search(name) or _masked(cell, name) in (name, "AMOUNT(0)"):
+                        del row[name]
+        return _masked(_without_lines(content, _DONATION))
 
 
 class _FilteredOutputs(Outputs):
