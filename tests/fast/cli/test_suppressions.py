@@ -83,7 +83,7 @@ def test_suppression_commands_print_text_without_json_option(run_in_process):
 
 
 @pytest.mark.parametrize(
-    ("email", "category"), [("nobody", "*"), ("a" * 400 + "@example.org", "*"), ("ada@example.org", "news")]
+    ("email", "category"), [("nobody", "*"), ("a" * 400 + "@example.org", "*"), ("ada@example.org", "spam")]
 )
 def test_invalid_address_or_category_is_a_usage_error(run_in_process, email, category):
     result = run_in_process(

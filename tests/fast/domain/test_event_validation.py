@@ -48,7 +48,7 @@ from veltrix.domain.events.event import (
     Waitlist,
     Window,
 )
-from veltrix.domain.events.programme import ProgrammeItem, SlotRow
+from veltrix.domain.events.programme import EntryHours, ProgrammeItem, SlotRow
 from veltrix.domain.events.questions import Condition
 from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.validation import changes as change_validation
@@ -248,6 +248,7 @@ INVALID_CASES += [
         "categories.std.membership.per_member",
         "0",
     ),
+    (ticket_type_changes(entry_hours=EntryHours("6pm", "22:00")), "categories.std.entry_hours.from", "6pm"),
     ({"approval_days": 0}, "approval_days", "0"),
     ({"needs_approval": True, "series": SeriesMembership("srs_1")}, "needs_approval", "series"),
     (

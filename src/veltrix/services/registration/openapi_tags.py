@@ -23,6 +23,7 @@ TAG_DESCRIPTIONS: Final = {
     "Invoices": "Invoices, seller details, and monthly accounting exports.",
     "Journal": "Orders, their charges, and every movement of money.",
     "Series": "Recurring events, bookings of several dates, and passes.",
+    "Closures": "Closing a period of a series, such as a winter break.",
     "Time slots": "Bookable programme items, such as workshops and entry times.",
     "Files": "Files that answer questions.",
     "Check-in": "Check-ins, sales at the door, and helpers.",
@@ -55,12 +56,13 @@ _PATH_PARTS: Final = {
     "Drafts and previews": "/drafts /v1/preview /{event}/preview /{series}/reschedule-impact",
     "Files": "/answer-file /answer-files /answer-archive",
     "Website": "/{series}/presentation",
+    "Closures": "/closures /closure-impact",
     "Series": "/series /bookings /dates /other-dates /visits /card /withdraw",
     "Payments": "/payments /online-payments /online-payment-problems /unaccounted-payments"
     " /payment-books /payment-comparison /payouts",
     "Payment account": "/payment-account",
     "Refunds": "/refunds /money-returns /refund-account /refund-files /transfer-refunds /unsent-refunds"
-    " /restore-tasks /waiting-refunds /cancellation-impact",
+    " /restore-tasks /waiting-refunds /cancellation-impact /end-ticket",
     "Invoices": "/invoices /invoice-details /invoice-prefix /invoice-books",
     "Journal": "/journal /orders",
     "Applications": "/{ref}/approve /{ref}/decline",

@@ -162,6 +162,7 @@ INTEGER_FIELDS = [
     ("follow_event", "event_version"),
     ("adopt_rules", "version"),
     ("choose_addon", "seat"),
+    ("end_ticket", "seat"),
     ("record_payment", "amount_minor"),
     ("record_dispute", "withdrawn_minor"),
     ("record_dispute", "offset_minor"),
