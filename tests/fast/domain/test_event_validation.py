@@ -248,7 +248,11 @@ INVALID_CASES += [
         "categories.std.membership.per_member",
         "0",
     ),
-    (ticket_type_changes(entry_hours=EntryHours("6pm", "22:00")), "categories.std.entry_hours.from", "6pm"),
+    (
+        ticket_type_changes(entry_hours=EntryHours("6pm", "22:00")),
+        "categories.std.entry_hours.from",
+        "no_clock",
+    ),
     ({"approval_days": 0}, "approval_days", "0"),
     ({"needs_approval": True, "series": SeriesMembership("srs_1")}, "needs_approval", "series"),
     (
