@@ -14,7 +14,7 @@ The books (VAT), the box office and the payment provider have views of their own
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
 from msgspec import UNSET, Struct
@@ -197,11 +197,25 @@ class Places(NamedTuple):
 
 
 def places_of(spec: EventSpec, taken_by_pool: Mapping[str, int]) -> Places:
-    """Count an event's places from what is taken in its pools and slots, without add-ons.
+    """Count an event's places from what is taken in its pools and slots, without add-ons."""
+    return _places_for(spec, taken_by_pool, spec.ticket_types)
+
+
+def room_and_online_places(
+    spec: EventSpec, taken_by_pool: Mapping[str, int], online_keys: Collection[str]
+) -> tuple[Places, Places]:
+    """Count a hybrid event's places apart. `online_keys` are the ticket types that are not for the room."""
+    in_room = (ticket_type for ticket_type in spec.ticket_types if ticket_type.key not in online_keys)
+    online = (ticket_type for ticket_type in spec.ticket_types if ticket_type.key in online_keys)
+    return _places_for(spec, taken_by_pool, in_room), _places_for(spec, taken_by_pool, online)
+
+
+def _places_for(spec: EventSpec, taken_by_pool: Mapping[str, int], offered: Iterable[TicketType]) -> Places:
+    """Count the places of some ticket types.
 
     A pool that only caps a subset of another pool's places, such as student tickets, is not counted again.
     """
-    ticket_types = [ticket_type for ticket_type in spec.ticket_types if ticket_type.is_for_people]
+    ticket_types = [ticket_type for ticket_type in offered if ticket_type.is_for_people]
     pool_keys = set(counted_pools([ticket_type.pools for ticket_type in ticket_types]))
     capacity = taken = left = 0
     for pool in spec.pools:

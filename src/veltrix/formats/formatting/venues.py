@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from typing import Final
 
@@ -67,6 +67,25 @@ def is_joined_by_link(spec: EventSpec) -> bool:
 def takes_online_seat(pools: Sequence[str]) -> bool:
     """Whether a ticket type with these pools takes an online seat instead of a seat at the venue."""
     return bool(pools) and pools[0] == ONLINE_POOL
+
+
+def online_ticket_keys(spec: EventSpec) -> list[str]:
+    """Return the ticket types of a hybrid event that are not for the room."""
+    pools = {each.key: each.pools for each in spec.ticket_types if each.is_for_people}
+    return online_keys_among(pools, spec.venue, spec.join_url)
+
+
+def online_keys_among(
+    pools_by_ticket_type: Mapping[str, Sequence[str]], venue: Text | None, join_url: str | None
+) -> list[str]:
+    """Return the ticket types that take online seats.
+
+    The name of a pool means nothing unless the event has a link to join, a room, and a ticket for the room.
+    """
+    if not join_url or attendance_with(venue, join_url) is not Attendance.HYBRID:
+        return []
+    keys = [key for key, pools in pools_by_ticket_type.items() if takes_online_seat(pools)]
+    return keys if len(keys) < len(pools_by_ticket_type) else []
 
 
 def with_https(typed: str) -> str:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.domain.figures import Places
+from veltrix.domain.figures import Places, room_and_online_places
+from veltrix.formats.formatting.venues import online_ticket_keys
 from veltrix.foundation.schemas.events import hidden_pools
 from veltrix.ports.queries import EventView
 
@@ -55,6 +56,8 @@ class Seats(msgspec.Struct):
     waiting_addons: dict[str, int] | UnsetType = UNSET
     in_line: int | UnsetType = UNSET
     places: PlacesOut | UnsetType = UNSET
+    room_places: PlacesOut | UnsetType = UNSET
+    online_places: PlacesOut | UnsetType = UNSET
 
 
 def places_out(places: Places) -> PlacesOut:
@@ -66,7 +69,7 @@ def places_out(places: Places) -> PlacesOut:
 def seats_out(view: EventView, *, full: bool = False) -> Seats:
     """Return the free seats of an event. `full` includes the pools of hidden tickets, for the organizer."""
     hidden = set() if full else hidden_pools(view.event.spec)
-    return Seats(
+    seats = Seats(
         view.event.id,
         AsOf(view.partition, view.next_offset),
         [
@@ -78,3 +81,7 @@ def seats_out(view: EventView, *, full: bool = False) -> Seats:
         dict(sorted(view.waiting_addons.items())) or UNSET,
         places=places_out(view.places) if full else UNSET,
     )
+    if full and (online_keys := online_ticket_keys(view.event.spec)):
+        room, online = room_and_online_places(view.event.spec, view.taken, online_keys)
+        seats.room_places, seats.online_places = places_out(room), places_out(online)
+    return seats

@@ -21,7 +21,7 @@ from veltrix.features.payments.online.accounts import AccountOut
 from veltrix.features.registrations.lists import RegistrationPage
 from veltrix.features.registrations.summaries import EventSummary
 from veltrix.features.series.updates import running_update
-from veltrix.formats.formatting.venues import Attendance, attendance_with
+from veltrix.formats.formatting.venues import ONLINE_POOL, Attendance, attendance_with, online_keys_among
 from veltrix.foundation.schemas.events import EventOut, QuestionOut, TicketTypeOut
 from veltrix.foundation.schemas.payment_methods import TextOut
 from veltrix.foundation.schemas.registration_responses import RegistrationOut
@@ -205,5 +205,19 @@ def answer_labels(visitor: Visitor, question: QuestionOut) -> dict[str, str]:
 
 def is_hybrid(event: EventOut) -> bool:
     """Whether the event has both a link to join and a venue to go to."""
-    venue = Text(event.venue.default, event.venue.values) if event.venue else None
-    return bool(event.join_url and attendance_with(venue, event.join_url) is Attendance.HYBRID)
+    return bool(event.join_url and attendance_with(_venue(event), event.join_url) is Attendance.HYBRID)
+
+
+def online_keys_of(event: EventOut) -> list[str]:
+    """Return the price steps of a hybrid event that are not for the room."""
+    pools = {step.key: step.pools for step in event.ticket_types if step.is_for_people}
+    return online_keys_among(pools, _venue(event), event.join_url or None)
+
+
+def lacks_online_seats(event: EventOut) -> bool:
+    """Whether the event is hybrid, and can still get seats for online guests."""
+    return is_hybrid(event) and all(pool.key != ONLINE_POOL for pool in event.pools)
+
+
+def _venue(event: EventOut) -> Text | None:
+    return Text(event.venue.default, event.venue.values) if event.venue else None

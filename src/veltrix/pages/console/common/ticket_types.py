@@ -154,6 +154,15 @@ def venue_pool(event: EventOut) -> str:
     return next((pool.key for pool in event.pools if all(pool.key in pools for pools in at_venue)), "")
 
 
+def online_guests_cannot_pay(event: EventOut) -> bool:
+    """Whether an online ticket costs money, but can be paid only at the door."""
+    sells_online_seats = any(
+        ticket_type.may_cost and takes_online_seat(ticket_type.last.pools)
+        for ticket_type in ticket_types(event)
+    )
+    return bool(sells_online_seats and event.payment and not (event.payment.online or event.payment.transfer))
+
+
 def price_areas(event: EventOut) -> Mapping[str, int]:
     """Return the number of seats in each price area of the seating plan, by pool key."""
     return parse_hall(event.hall).capacities if event.hall else {}

@@ -29,6 +29,7 @@ from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.locales import browser_locale
 from veltrix.formats.formatting.name_matching import matches_search
 from veltrix.formats.formatting.qr_codes import qr_code
+from veltrix.formats.formatting.venues import online_ticket_keys
 from veltrix.formats.texts import texts
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.feature_interfaces import OnlineSales
@@ -411,6 +412,7 @@ class HelperPages(PageGroup):
                 ticket_type.key: ticket_type.title.best(language) for ticket_type in spec.ticket_types
             },
             "group_sizes": {group.key: group.admits for group in spec.ticket_types if group.admits > 1},
+            "online_categories": online_ticket_keys(spec),
             "questions": _question_labels(spec, language),
             "lists": lists,
             # Whether the helper can check people in without choosing a list.

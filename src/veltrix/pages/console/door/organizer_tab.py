@@ -27,6 +27,7 @@ from veltrix.formats.formatting.number_parsing import parse_count
 from veltrix.formats.formatting.qr_codes import qr_code
 from veltrix.formats.formatting.slot_labels import slot_label
 from veltrix.formats.formatting.time_parsing import typed_instant
+from veltrix.formats.formatting.venues import online_ticket_keys
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.schemas.events import CheckInListOut, EventOut
 from veltrix.foundation.schemas.recurrence import is_finite
@@ -178,9 +179,7 @@ class DoorPages(PageGroup):
             ticket=ticket,
             fields=fields,
             slots=[slot_label(spec, slot, visitor.fmt) for slot in slots],
-            warning=" · ".join(
-                filter(None, (_time_warning(visitor, slots), _answer_warning(visitor, spec, ticket)))
-            ),
+            warning=_warnings(visitor, spec, ticket, slots),
         )
 
     @console_form("/events/{event}/door/here", "openDoor", Scope.DOOR)
@@ -317,6 +316,17 @@ def _slots_at_door(spec: EventSpec, ticket: CheckedIn, list_key: str) -> list[Sl
     slots = [slot for key in ticket.slots or () if (slot := find_slot(spec, key))]
     slots_of_list = [slot for slot in slots if slot.row.key == list_key]
     return slots_of_list or [slot for slot in slots if ticket.ticket_type in slot.row.ticket_types]
+
+
+def _warnings(visitor: Visitor, spec: EventSpec, ticket: CheckedIn, slots: list[Slot]) -> str:
+    """Return what the person at the door should know about a ticket that was checked in."""
+    is_online = ticket.ticket_type in online_ticket_keys(spec)
+    warnings = (
+        visitor.text["doors"]["online_ticket"] if is_online else "",
+        _time_warning(visitor, slots),
+        _answer_warning(visitor, spec, ticket),
+    )
+    return " · ".join(filter(None, warnings))
 
 
 def _answer_warning(visitor: Visitor, spec: EventSpec, ticket: CheckedIn) -> str:

@@ -21,7 +21,6 @@ from veltrix.domain.events.event import EventStatus
 from veltrix.features.events.beacon_status import BeaconStatus
 from veltrix.features.organizers.presentations import PresentationOut
 from veltrix.formats.formatting.markdown import markdown_to_html
-from veltrix.formats.formatting.venues import takes_online_seat
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.seat_counts import Seats
 from veltrix.pages.console.common.event_sentences import EventSentences
@@ -32,7 +31,7 @@ from veltrix.pages.console.common.pages import Visitor
 from veltrix.pages.console.common.presentations import presentation_path
 from veltrix.pages.console.common.provider_limits import refused_price_text
 from veltrix.pages.console.common.sale_status import places_of, sale_of
-from veltrix.pages.console.common.ticket_types import ticket_types
+from veltrix.pages.console.common.ticket_types import online_guests_cannot_pay
 from veltrix.pages.kit.parts import Link
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.accounts import MailState
@@ -177,14 +176,10 @@ class _StepBuilder:
         return [step for step in steps if step.detail]
 
     def _methods(self) -> Step:
-        href, payment = f"{self._event_path}/settings/methods?from=overview", self._event.payment
+        href = f"{self._event_path}/settings/methods?from=overview"
         if not (methods := self._sentences.payment_methods()):
             return self._step("methods", self._sentences.say("not_set"), href, "to_do", "choose")
-        sells_online_seats = any(
-            ticket_type.may_cost and takes_online_seat(ticket_type.last.pools)
-            for ticket_type in ticket_types(self._event)
-        )
-        if sells_online_seats and payment and not (payment.online or payment.transfer):
+        if online_guests_cannot_pay(self._event):
             return self._step("methods", self._words["no_door_online"], href, "warning")
         return self._step("methods", methods, href)
 

@@ -34,7 +34,14 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import ask_confirmation, count_recipients, has_confirmed
 from veltrix.pages.console.common.cookies import cookies_of
-from veltrix.pages.console.common.events import is_paid, read_event, summary_of, text_of, ticket_type_titles
+from veltrix.pages.console.common.events import (
+    is_paid,
+    online_keys_of,
+    read_event,
+    summary_of,
+    text_of,
+    ticket_type_titles,
+)
 from veltrix.pages.console.common.mail_forecast import mail_forecast
 from veltrix.pages.console.common.navigation import public_url
 from veltrix.pages.console.common.pages import (
@@ -85,6 +92,7 @@ class SalesRow(NamedTuple):
     waiting: int
     most: int
     """The ticket type's capacity, or 0 if no capacity is shown (see `ticket_limit`)."""
+    is_online: bool
 
 
 class OverviewPages(PageGroup):
@@ -236,7 +244,7 @@ def _sales_rows(visitor: Visitor, event: EventOut, totals: EventSummary) -> list
     """Return a row for each ticket type and add-on, omitting types whose sale ended with nothing sold."""
     titles = ticket_type_titles(visitor, event)
     sales_rows = []
-    stepped_types = ticket_types(event)
+    stepped_types, online_keys = ticket_types(event), online_keys_of(event)
     for stepped_type in stepped_types:
         step_totals = [row for row in totals.tickets if row.ticket_type in stepped_type.keys]
         final_step = stepped_type.last
@@ -262,6 +270,7 @@ def _sales_rows(visitor: Visitor, event: EventOut, totals: EventSummary) -> list
                 taken=taken,
                 waiting=waiting,
                 most=limit,
+                is_online=stepped_type.key in online_keys,
             )
         )
     return sales_rows

@@ -19,7 +19,13 @@ from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpResponse, Sendable
-from veltrix.pages.console.common.events import read_event, text_of, ticket_type_filters, ticket_type_titles
+from veltrix.pages.console.common.events import (
+    online_keys_of,
+    read_event,
+    text_of,
+    ticket_type_filters,
+    ticket_type_titles,
+)
 from veltrix.pages.console.common.pages import (
     Fields,
     PageGroup,
@@ -116,13 +122,14 @@ class PrintPages(PageGroup):
             return await visitor.api.send("POST", f"{base}/print-preview", msgspec.json.encode(body))
         if name not in _PARAMS_BY_FILE:
             raise Problem("not_found")
+        event = await read_event(visitor)
+        kind = next(kind for kind, file in _FILE_BY_KIND.items() if file == name)
+        parameters = {"category": _default_category(event, kind, parameters), **parameters}
         query = {param: parameters[param] for param in _PARAMS_BY_FILE[name] if parameters.get(param)}
         try:
             return await visitor.api.send("GET", f"{base}/{name}", query=query)
         except Problem as problem:
-            event = await read_event(visitor)
             # Show the error in the editor for this kind of printout.
-            kind = next(kind for kind, file in _FILE_BY_KIND.items() if file == name)
             fields = _fields(visitor, event, kind, await _design(visitor))
             return await self._page(visitor, event, kind, fields, problem)
 
@@ -132,7 +139,9 @@ class PrintPages(PageGroup):
     ) -> HttpResponse:
         faults = visitor.faults(problem)
         selection = selection_of(visitor)
-        parameters = visitor.query
+        chosen = (
+            fields.get("category") or selection.get("category") or _default_category(event, kind, selection)
+        )
         editor_path = f"/console/events/{event.id}/print"
         design_fields = {name: text for name, text in fields.items() if name not in ("csrf", "key", "action")}
         return visitor.page(
@@ -149,14 +158,7 @@ class PrintPages(PageGroup):
                 for key, title in ticket_type_titles(visitor, event).items()
                 if key in _ticket_type_keys(event)
             ],
-            filters=[
-                (keys, title)
-                for keys, title in ticket_type_filters(visitor, event).items()
-                if any(
-                    ticket_type.is_for_people and ticket_type.key in keys.split(",")
-                    for ticket_type in event.ticket_types
-                )
-            ],
+            filters=_category_options(visitor, event, chosen),
             questions=[(question.key, text_of(question.label, visitor)) for question in event.form.questions],
             group=selection,
             default_status=_default_status(kind, selection),
@@ -167,12 +169,42 @@ class PrintPages(PageGroup):
                 Link(label, f"{editor_path}?{urlencode({'kind': name, **selection})}", current=name == kind)
                 for name, label in visitor.text["print"]["kinds"].items()
             ],
-            chosen=fields.get("category") or parameters.get("category", ""),
+            chosen=chosen,
             labels=_label_options(visitor),
             preview=urlencode(design_fields | {"kind": kind}),
             # Members who are restricted to certain events cannot set the organizer's default design.
             general=not visitor.member.events,
         )
+
+
+def _room_category(event: EventOut) -> str:
+    """Return the filter for the room's tickets; empty unless the event also has online tickets."""
+    online_keys = online_keys_of(event)
+    room_keys = (
+        step.key for step in event.ticket_types if step.is_for_people and step.key not in online_keys
+    )
+    return ",".join(room_keys) if online_keys else ""
+
+
+def _default_category(event: EventOut, kind: str, selection: Fields) -> str:
+    """Return the filter that leaves online guests out of badges and lists, unless they were picked."""
+    return "" if kind == "certificates" or selection.get("registrations") else _room_category(event)
+
+
+def _category_options(visitor: Visitor, event: EventOut, chosen: str) -> list[tuple[str, str]]:
+    """Return the options of the ticket type filter. The first one selects all tickets."""
+    words, room = visitor.text["print"], _room_category(event)
+    admission_keys = [step.key for step in event.ticket_types if step.is_for_people]
+    options = {room: words["room"]} if room else {}
+    for keys, title in ticket_type_filters(visitor, event).items():
+        if any(key in admission_keys for key in keys.split(",")):
+            options[keys] = title
+    # At a hybrid event, no filter would mean the room, so "all tickets" names each type.
+    # A chosen filter that is no option, such as an extra, stays in force through the empty option.
+    all_tickets = ",".join(admission_keys) if room else ""
+    if chosen and chosen not in (all_tickets, *options):
+        all_tickets = ""
+    return [(all_tickets, words["everybody"]), *options.items()]
 
 
 def _default_status(kind: str, selection: Fields) -> str:

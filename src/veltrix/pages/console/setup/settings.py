@@ -30,7 +30,7 @@ from veltrix.pages.console.common.edit_conflicts import (
     VERSION_CONFLICT_CODES,
     conflict_messages,
 )
-from veltrix.pages.console.common.events import event_json, is_paid, read_event
+from veltrix.pages.console.common.events import event_json, is_paid, lacks_online_seats, read_event
 from veltrix.pages.console.common.mail_forecast import mail_forecast
 from veltrix.pages.console.common.pages import (
     Fields,
@@ -66,7 +66,10 @@ class SettingsPages(PageGroup):
     async def page(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
         return visitor.page(
-            "settings.html", event=event, sections=await SettingsSummary(visitor, event).sections()
+            "settings.html",
+            event=event,
+            sections=await SettingsSummary(visitor, event).sections(),
+            lacks_online_seats=lacks_online_seats(event),
         )
 
     @console_page("GET", "/events/{event}/settings/advanced", "advancedSettings", Scope.READ)

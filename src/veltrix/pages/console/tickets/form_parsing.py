@@ -20,10 +20,12 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from veltrix.domain import limits
 from veltrix.formats.formatting.number_parsing import ParseFailure
 from veltrix.formats.formatting.venues import ONLINE_POOL, takes_online_seat
 from veltrix.foundation.schemas.events import EventOut, TicketTypeOut
 from veltrix.foundation.schemas.figures import FiguresOut
+from veltrix.pages.console.common.events import is_hybrid
 from veltrix.pages.console.common.forms import slugify, unique_key
 from veltrix.pages.console.common.text_edits import edited_text
 from veltrix.pages.console.common.ticket_types import (
@@ -102,6 +104,8 @@ class TicketTypesParser:
         self._error_fields: dict[str, str] = {}
         self.delete_fields: dict[str, str] = {}
         """The form field that deleted a ticket type, by the key of each of its price steps."""
+        self.new_online_keys: list[str] = []
+        """The keys of the new ticket types that take online seats."""
         self.pools: dict[str, dict[str, Any]] = {pool.key: msgspec.to_builtins(pool) for pool in event.pools}
         self._used_keys = {*self.pools, *(stored_step.key for stored_step in event.ticket_types)}
         for row in form.rows("p"):  # the rows "p0.", "p1.", … are the shared pools
@@ -257,7 +261,9 @@ class TicketTypesParser:
             is_new_type_limit = name == "seats" and row.prefix.startswith("t") and row.changed(name)
             shared_seats = shared_pool and shared_pool["capacity"]
             if is_new_type_limit and isinstance(shared_seats, int) and capacity >= shared_seats:
-                capacity = ParseFailure("beyond_seats", count=shared_seats)
+                # The advice to add seats must not make anybody enlarge a room for online guests.
+                is_room = is_hybrid(self._event) and (row.text("area") or seats_pool) != ONLINE_POOL
+                capacity = ParseFailure("beyond_room" if is_room else "beyond_seats", count=shared_seats)
         elif capacity is None:
             capacity = (
                 ParseFailure("missing")
@@ -337,12 +343,9 @@ class TicketTypesParser:
         return step | self._end_of_sale_fields(row, step)
 
     def _create_final_step(self, row: Row, *, extra: bool) -> TicketTypeBody:
-        """Create the step of a new ticket type or extra, with its own pool so that it can be limited
-        later.
-        """
+        """Create the step of a new ticket type or extra."""
         key = self._reserve_key(slugify(row.text("title")) or "ticket")
-        self._resize(key, row, "seats")
-        pools = [key] if extra or not self._venue_pool else [self._venue_pool, key]
+        pools = self._create_pools(row, key, extra=extra)
         price = {"amount_minor": 0, "currency": self._currency}
         return {
             **_NEW_TYPE_DEFAULTS,
@@ -351,6 +354,27 @@ class TicketTypesParser:
             "price": price,
             "addon_to": [] if extra else None,
         }
+
+    def _create_pools(self, row: Row, key: str, *, extra: bool) -> list[str]:
+        """Return the pools of a new row. The last one is its own, so that the row can be limited later.
+
+        The quantity of the first online ticket type becomes the number of online seats.
+        """
+        is_online = row.text("area") == ONLINE_POOL and ONLINE_POOL not in self._areas
+        if is_online:
+            self.new_online_keys.append(key)
+        if is_online and ONLINE_POOL not in self.pools:
+            self._used_keys.add(ONLINE_POOL)
+            if row.text("seats"):
+                self._resize(ONLINE_POOL, row, "seats")
+            else:
+                self.pools[ONLINE_POOL] = {"key": ONLINE_POOL, "capacity": limits.ONLINE_SEATS}
+            return [ONLINE_POOL]
+        # A title such as "Online" must not use up the key of the online seats.
+        own_pool = self._reserve_key(key) if key == ONLINE_POOL else key
+        self._resize(own_pool, row, "seats")
+        shared_pool = ONLINE_POOL if is_online else self._venue_pool
+        return [own_pool] if extra or not shared_pool else [shared_pool, own_pool]
 
     def _reserve_key(self, base_key: str) -> str:
         key = unique_key(base_key, self._used_keys)
@@ -376,7 +400,7 @@ class TicketTypesParser:
             if stored_type and not self._is_draft:
                 return  # the API refuses the change
         if not (people_per_ticket(row) or row.text("seats")):
-            self.pools.pop(stored_type.pool if stored_type else step["key"], None)
+            self.pools.pop(stored_type.pool if stored_type else step["pools"][-1], None)
             step["pools"] = []
             return
         if self._venue_pool and not step["pools"]:
@@ -387,7 +411,7 @@ class TicketTypesParser:
 
     def _set_area(self, row: Row, step: TicketTypeBody) -> None:
         if row.changed("area"):
-            others = [pool for pool in step["pools"] if pool not in self._areas]
+            others = [pool for pool in step["pools"] if pool not in (*self._areas, row.text("area"))]
             step["pools"] = [row.text("area"), *others] if row.text("area") else others
 
     def _set_days(self, row: Row, step: TicketTypeBody) -> None:

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import csv
 import io
+from collections.abc import Sequence
 from typing import Final
 
 from veltrix.domain import limits
@@ -28,7 +29,7 @@ from veltrix.pages.console.common.edit_conflicts import (
     VERSION_CONFLICT_CODES,
     conflict_messages,
 )
-from veltrix.pages.console.common.events import read_event, summary_of
+from veltrix.pages.console.common.events import online_keys_of, read_event, summary_of
 from veltrix.pages.console.common.forms import CURRENCIES
 from veltrix.pages.console.common.invoice_details import receipts_hint
 from veltrix.pages.console.common.pages import (
@@ -38,8 +39,10 @@ from veltrix.pages.console.common.pages import (
     console_form,
     console_page,
 )
+from veltrix.pages.console.common.presentations import EditedPresentation
 from veltrix.pages.console.common.provider_limits import refused_price_of
 from veltrix.pages.console.common.text_edits import review_translations
+from veltrix.pages.console.common.ticket_types import ticket_types
 from veltrix.pages.console.tickets.form_fields import fields_of
 from veltrix.pages.console.tickets.form_parsing import Sales
 from veltrix.pages.console.tickets.form_values import Row
@@ -129,6 +132,7 @@ class TicketPages(PageGroup):
                     continue  # the event was changed concurrently
                 faults = {patch.field_at(pointer): text for pointer, text in visitor.faults(problem).items()}
                 return await _page(visitor, event, fields, problem, faults)
+            await _give_link_to(visitor, event, patch.new_online_keys)
             is_merged = submitted.get("version", str(event.version)) != str(event.version)
             # An event that was free now needs payment methods. A draft asks for them when it is published.
             asks_for_payment_methods = patch.is_first_price and event.status != "draft"
@@ -157,6 +161,25 @@ class TicketPages(PageGroup):
             writer.writerow([code.code, words["used"] if code.used else "", link])
         disposition = attachment(f"{batch.key}.csv")
         return HttpResponse(200, table.getvalue().encode("utf-8-sig"), [*SECURITY_HEADERS, disposition], _CSV)
+
+
+async def _give_link_to(visitor: Visitor, event: EventOut, new_keys: Sequence[str]) -> None:
+    """Give new online ticket types the link to join. `event` does not have them yet.
+
+    Every ticket type that has the link keeps it. Only an online type that is listed by name loses the venue
+    and the QR code, so "all types" becomes a list, unless that would change earlier online tickets.
+    """
+    if not new_keys or not await visitor.console.has_rules(event.id, Since.PRESENTATIONS):
+        return
+    presentation = await EditedPresentation.read(visitor, event)
+    listed = presentation.stored["join_categories"]
+    keys = [ticket_type.key for ticket_type in ticket_types(event)]
+    if listed is None or (listed and all(step.key not in listed for step in event.ticket_types)):
+        if online_keys_of(event):
+            return
+        listed = keys
+    presentation.body["join_categories"] = [*listed, *new_keys]
+    await presentation.save()
 
 
 async def _batch(visitor: Visitor) -> SingleUseCodes:

@@ -12,7 +12,7 @@ Invalid input is put into the patch as a `ParseFailure`, and is later shown at i
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -20,7 +20,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.formats.formatting.number_parsing import ParseFailure, parse_count
 from veltrix.foundation.schemas.events import EventOut
-from veltrix.pages.console.common.events import is_hybrid
+from veltrix.pages.console.common.events import is_hybrid, online_keys_of
 from veltrix.pages.console.common.forms import slugify, unique_key
 from veltrix.pages.console.common.pages import Fields
 from veltrix.pages.console.common.ticket_types import (
@@ -61,6 +61,8 @@ class Patch(NamedTuple):
     """The name of the confirmation to show if the patch ends the public sale; otherwise empty."""
     is_first_price: bool = False
     """Whether the patch adds a price to an event that was free."""
+    new_online_keys: Sequence[str] = ()
+    """The ticket types for online guests that the patch adds."""
 
     @property
     def is_fully_parsed(self) -> bool:
@@ -125,11 +127,11 @@ def patch_of(
         }
     # Ask for confirmation if the public can buy tickets now, but could not after the change.
     is_public = event.status == "open" and not event.needs_access_code and _is_on_sale(stored, now_ms)
-    if not is_public or _has_failure(changed) or _is_on_sale(body, now_ms):
-        return Patch(changed, error_fields, is_first_price=is_first_price)
-    # "lock_event" warns that only people with a code can still buy, and "close_event" that nobody can.
-    confirmation = "lock_event" if _is_on_sale(body, now_ms, with_code=True) else "close_event"
-    return Patch(changed, error_fields, confirmation, is_first_price)
+    confirmation = ""
+    if is_public and not _has_failure(changed) and not _is_on_sale(body, now_ms):
+        # "lock_event" warns that only people with a code can still buy, and "close_event" that nobody can.
+        confirmation = "lock_event" if _is_on_sale(body, now_ms, with_code=True) else "close_event"
+    return Patch(changed, error_fields, confirmation, is_first_price, parser.new_online_keys)
 
 
 def default_payment(event: EventOut) -> dict[str, Any]:
@@ -293,7 +295,9 @@ def _updated_references(event: EventOut, parser: TicketTypesParser) -> dict[str,
         "programme": msgspec.to_builtins(event.programme),
     }
     slot_type_keys = {key for item in event.programme if item.slots for key in item.slots.ticket_types}
-    admission_keys = {step.key for step in event.ticket_types if step.is_for_people}
+    # Online guests take no place in the room's time slots.
+    online_keys = {*online_keys_of(event), *parser.price_step_keys(parser.new_online_keys)}
+    admission_keys = {step.key for step in event.ticket_types if step.is_for_people} - online_keys
     for item, item_body in zip(event.programme, updates["programme"], strict=True):
         if item.slots:
             keys = item.slots.ticket_types
@@ -301,7 +305,7 @@ def _updated_references(event: EventOut, parser: TicketTypesParser) -> dict[str,
                 keys = keys + [
                     step["key"]
                     for step in parser.ticket_types
-                    if is_for_people(step) and step["key"] not in slot_type_keys
+                    if is_for_people(step) and step["key"] not in slot_type_keys | online_keys
                 ]
             updated_keys = _updated_keys(keys, parser, default_text(item.title))
             item_body["slots"]["categories"] = (

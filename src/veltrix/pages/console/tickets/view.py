@@ -24,7 +24,7 @@ from veltrix.formats.formatting.venues import takes_online_seat
 from veltrix.foundation.schemas.access_codes import AccessCodeOut
 from veltrix.foundation.schemas.events import EventOut, TicketTypeOut
 from veltrix.foundation.schemas.payment_methods import parse_discounts
-from veltrix.pages.console.common.events import ticket_type_title
+from veltrix.pages.console.common.events import lacks_online_seats, online_keys_of, ticket_type_title
 from veltrix.pages.console.common.navigation import public_url
 from veltrix.pages.console.common.pages import Fields, Visitor
 from veltrix.pages.console.common.ticket_types import (
@@ -37,6 +37,7 @@ from veltrix.pages.console.common.ticket_types import (
     currency_of,
     is_over,
     key_of,
+    online_guests_cannot_pay,
     step_pool,
     ticket_limit,
     ticket_types,
@@ -153,6 +154,9 @@ class TicketsView:
             for day in event.days
         }
         self.areas = area_names(event, visitor.text["seating"]["areas"])
+        self.lacks_online_seats = lacks_online_seats(event)
+        self.may_add_online = self.lacks_online_seats or bool(online_keys_of(event))
+        self.online_guests_cannot_pay = self.may_add_online and online_guests_cannot_pay(event)
         # Whether to offer the input that gives each day of the event its own capacity.
         self.may_limit_days = (
             event.status == "draft"
@@ -203,6 +207,8 @@ class TicketsView:
             used_options.add("days")
         if self._event.hall and parse_hall(self._event.hall).tables:  # tables are often sold as a whole
             used_options.add("admits")
+        if self.lacks_online_seats and not key:  # the quantity becomes the number of online seats
+            used_options.add("seats")
         has_own_vat = key in self._custom_vat_keys or "tax" in requested or f"{form_row.prefix}tax" in faults
         for option, field_names in _OPTIONAL_INPUTS[letter].items():
             if any(form_row.text(name) or form_row.prefix + name in faults for name in field_names):

@@ -145,7 +145,7 @@ function next() {
 }
 
 function draw() {
-  const { inside, expected } = list.counts(chosen);
+  const { inside, expected } = list.counts(chosen, isForRoom);
   part("count").textContent = list.complete ? fill(texts.count, { count: inside, expected }) : texts.loading;
   const state = online
     ? (waiting ? fill(texts.sending, { count: waiting }) : texts.online)
@@ -166,6 +166,7 @@ const slotsOf = (keys) =>
   });
 
 const groupSize = (ticket) => door.group_sizes?.[ticket.category] ?? 1;
+const isForRoom = (ticket) => !door.online_categories?.includes(ticket.category);
 const typeTitle = (key) => door.categories[key] ?? key;
 const slotTitles = (keys) => slotsOf(keys).map(({ title, starts }) => `${title} ${clock(starts)}`);
 
@@ -212,7 +213,7 @@ function owed(ticket, minor = ticket.due_minor) {
 
 // Buttons for the rest of the ticket's group and of its order, as far as anybody is missing.
 function admitRest(ticket) {
-  const ofOrder = list.restOfOrder(ticket, chosen, new Date());
+  const ofOrder = list.restOfOrder(ticket, chosen, new Date()).filter(isForRoom);
   const ofGroup = ofOrder.filter(({ group }) => group && group === ticket.group);
   const admit = (label, rest) => button(fill(label, { count: rest.length }), () => decideAll(rest, false));
   return [
@@ -227,7 +228,8 @@ function welcome(tickets, undo = () => decideAll(tickets, true), payment = "") {
   const lines = [[...new Set(names)].join(", "), described(...tickets)];
   if (payment) lines.push(payment);
   if (due) lines.push(owed(tickets[0], due));
-  const warnings = [due && texts.pay, tickets.map(offTime).find(Boolean), unanswered(tickets)];
+  const notForRoom = !tickets.every(isForRoom) && texts.online_ticket;
+  const warnings = [notForRoom, due && texts.pay, tickets.map(offTime).find(Boolean), unanswered(tickets)];
   const [warning, ...more] = warnings.filter(Boolean);
   const owing = due ? tickets[0] : null;
   const title = warning ?? texts.welcome;

@@ -157,12 +157,12 @@ export class TicketList {
     return [...this.tickets.values()].filter(isMissing);
   }
 
-  // How many came in on a list, of how many who may.
-  counts(list) {
+  // How many came in on a list, of how many who may and are expected.
+  counts(list, isExpected = () => true) {
     let inside = 0;
     let expected = 0;
     for (const ticket of this.tickets.values()) {
-      if (ticket.status !== "valid" || !this.admits(ticket, list)) continue;
+      if (ticket.status !== "valid" || !this.admits(ticket, list) || !isExpected(ticket)) continue;
       expected += 1;
       inside += this.entries(ticket, list).times > 0;
     }
