@@ -10,14 +10,21 @@ from veltrix.features.organizers.presentations import (
     PresentationOut,
 )
 from veltrix.features.series.records import SeriesStore
+from veltrix.features.series.updates import running_update
+from veltrix.foundation.commands.event_cache import EventCache
+from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.foundation.web.operations import WEBSITE, Operation
 from veltrix.ports.access import Scope
 
 
 class SeriesPresentationOperations:
-    def __init__(self, store: SeriesStore, presentations: PresentationOperations) -> None:
+    def __init__(
+        self, store: SeriesStore, presentations: PresentationOperations, jobs: JobRunner, event_cache: EventCache
+    ) -> None:
         self._store = store
         self._presentations = presentations
+        self._jobs = jobs
+        self._event_cache = event_cache
 
     @Operation(
         "GET",
@@ -50,6 +57,11 @@ class SeriesPresentationOperations:
         problems=("unknown_series", "upgrade_in_progress"),
     )
     async def save(self, organizer: str, series_id: str, body: PresentationIn) -> PresentationOut:
+        # A ticket type that was just added is only in the source of the update, until that job has run.
+        source = await running_update(self._jobs, organizer, series_id)
         series = await self._store.find(organizer, series_id)
         ticket_types = [ticket_type["key"] for ticket_type in series.value.template["categories"]]
+        if source:
+            spec = (await self._event_cache.latest(source)).event.spec
+            ticket_types += [ticket_type.key for ticket_type in spec.ticket_types]
         return await self._presentations.replace(organizer, series.id, body, ticket_types)

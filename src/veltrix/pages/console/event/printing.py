@@ -196,9 +196,11 @@ def _category_options(visitor: Visitor, event: EventOut, chosen: str) -> list[tu
     words, room = visitor.text["print"], _room_category(event)
     admission_keys = [step.key for step in event.ticket_types if step.is_for_people]
     options = {room: words["room"]} if room else {}
-    for keys, title in ticket_type_filters(visitor, event).items():
-        if any(key in admission_keys for key in keys.split(",")):
-            options[keys] = title
+    options |= {
+        keys: title
+        for keys, title in ticket_type_filters(visitor, event).items()
+        if any(key in admission_keys for key in keys.split(","))
+    }
     # At a hybrid event, no filter would mean the room, so "all tickets" names each type.
     # A chosen filter that is no option, such as an extra, stays in force through the empty option.
     all_tickets = ",".join(admission_keys) if room else ""

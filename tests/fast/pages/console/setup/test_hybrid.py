@@ -6,7 +6,6 @@ from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.invoices.business import text_of_pdf
 from tests.support.meetups import MEETUP, STREAM
-from tests.support.platform import order_body
 from tests.support.rescheduling import EVENT_WITH_SLOTS, open_event_client, settle
 from tests.support.series.series import create_weekly_series, date_clients, wait_for_series
 
@@ -14,6 +13,7 @@ pytestmark = pytest.mark.extended
 
 LECTURE = {
     "venue": "Aula",
+    "waitlist": {"size": 5, "mode": "strict"},
     "pools": [{"key": "seats", "capacity": 2}],
     "categories": [{"key": "std", "title": "Ticket", "pools": ["seats"]}],
 }
@@ -122,9 +122,7 @@ async def test_a_later_stream_gets_its_own_seats_and_sold_tickets_keep_link_and_
         }
 
         bo, cyd = [await event.order(key, [{"category": key}]) for key in ("online", "student-online")]
-        await event.order("Dee")
-        late = await platform.register(event.id, order_body("Eve") | {"seats": [{"category": "std"}]})
-        assert late.status_code == 409
+        assert [(await event.order(name))["status"] for name in ("Dee", "Eve")] == ["confirmed", "waitlisted"]
         for order, has_venue in ((ada, True), (bo, False), (cyd, False)):
             page = (await platform.public.get(f"/r/{order['link']}", follow_redirects=True)).text
             assert STREAM in page
@@ -150,9 +148,7 @@ async def test_only_tickets_for_the_room_take_its_time_slots():
 
 async def test_online_guests_do_not_wait_for_the_room():
     async with running_console() as (platform, _, sign_in):
-        event = await open_event_client(
-            platform, LECTURE, join_url=STREAM, waitlist={"size": 5, "mode": "strict"}
-        )
+        event = await open_event_client(platform, LECTURE, join_url=STREAM)
         await add_ticket(await sign_in(), event.console, "Stream", area="online")
         statuses = [(await event.order(name))["status"] for name in ("Ada", "Bo", "Cyd")]
         assert statuses == ["confirmed", "confirmed", "waitlisted"]
