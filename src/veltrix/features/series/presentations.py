@@ -19,7 +19,11 @@ from veltrix.ports.access import Scope
 
 class SeriesPresentationOperations:
     def __init__(
-        self, store: SeriesStore, presentations: PresentationOperations, jobs: JobRunner, event_cache: EventCache
+        self,
+        store: SeriesStore,
+        presentations: PresentationOperations,
+        jobs: JobRunner,
+        event_cache: EventCache,
     ) -> None:
         self._store = store
         self._presentations = presentations

@@ -440,7 +440,9 @@ def _organizers(base: Foundation, features: Features) -> list[object]:
             AliasChoice(base.ports, base.notification, base.sign_ins.members if base.sign_ins else None),
         ),
         presentations,
-        SeriesPresentationOperations(base.stores.series, presentations, features.jobs.runner, base.event_cache),
+        SeriesPresentationOperations(
+            base.stores.series, presentations, features.jobs.runner, base.event_cache
+        ),
         LegalTextOperations(
             base.settings, base.submitter.gateway, base.stores.brandings, base.stores.legal_texts
         ),
