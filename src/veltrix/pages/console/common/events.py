@@ -216,7 +216,7 @@ def online_keys_of(event: EventOut) -> list[str]:
 
 def lacks_online_seats(event: EventOut) -> bool:
     """Whether the event is hybrid, and can still get seats for online guests."""
-    return is_hybrid(event) and all(pool.key != ONLINE_POOL for pool in event.pools)
+    return is_hybrid(event) and all(ONLINE_POOL not in step.pools for step in event.ticket_types)
 
 
 def _venue(event: EventOut) -> Text | None:

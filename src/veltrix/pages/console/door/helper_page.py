@@ -372,6 +372,7 @@ class HelperPages(PageGroup):
         now_ms = self.console.clock.now_ms()
         event_view = await self._queries.event(event.id)
         free_seats_by_pool = {} if event_view is None else {pool.key: pool.free for pool in event_view.pools}
+        currencies = [ticket_type.currency for ticket_type in spec.ticket_types]
         fmt = Formatter(language, now_ms)
         list_titles = _day_titles(spec, fmt) | row_titles(spec, fmt)
         lists = [
@@ -399,10 +400,7 @@ class HelperPages(PageGroup):
             "time_zone": spec.time_zone,
             "language": language,
             "locale": browser_locale(language),
-            "decimals": {
-                ticket_type.currency: MINOR_DIGITS.get(ticket_type.currency, 2)
-                for ticket_type in spec.ticket_types
-            },
+            "decimals": {currency: MINOR_DIGITS.get(currency, 2) for currency in currencies},
             # The prefix of the ids that the page gives to its scans.
             "device": device.id[-12:],
             "name": device.value.name,

@@ -363,8 +363,8 @@ class TicketTypesParser:
         is_online = row.text("area") == ONLINE_POOL and ONLINE_POOL not in self._areas
         if is_online:
             self.new_online_keys.append(key)
-        if is_online and ONLINE_POOL not in self.pools:
-            self._used_keys.add(ONLINE_POOL)
+        if is_online and all(ONLINE_POOL not in step.pools for step in self._event.ticket_types):
+            self.pools.pop(ONLINE_POOL, None)  # a deleted type may have left the pool behind
             if row.text("seats"):
                 self._resize(ONLINE_POOL, row, "seats")
             else:

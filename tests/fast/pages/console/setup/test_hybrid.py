@@ -137,6 +137,18 @@ async def test_a_ticket_named_online_leaves_room_for_online_seats():
         assert await seats_by_type(event) == {"std": [2], "online": [2, 2], "stream": [10_000]}
 
 
+async def test_online_seats_that_no_ticket_uses_are_offered_again():
+    async with running_console() as (platform, _, sign_in):
+        pools = [*LECTURE["pools"], {"key": "online", "capacity": 5}]
+        event, owner = (
+            await open_event_client(platform, LECTURE, join_url=STREAM, pools=pools),
+            await sign_in(),
+        )
+        assert OFFER in await owner.open(f"{event.console}/tickets")
+        await add_ticket(owner, event.console, "Stream", area="online", seats="50")
+        assert await seats_by_type(event) == {"std": [2], "stream": [50]}
+
+
 async def test_only_tickets_for_the_room_take_its_time_slots():
     async with running_console() as (platform, _, sign_in):
         event = await open_event_client(platform, EVENT_WITH_SLOTS, venue="Aula", join_url=STREAM)
