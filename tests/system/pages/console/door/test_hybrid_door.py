@@ -22,7 +22,7 @@ async def test_the_door_does_not_count_online_tickets_and_warns_at_their_scan(tm
             await tab.leave("document.querySelector('main button').click()")
             await tab.open(f"{url}/console/events/{event}/tickets")
             await check_page(tab)
-            await tab.follow("Add online ticket")
+            await tab.tap("Add online ticket", leaves=True)
             await tab.fill({"Name": "Online", "Quantity": "50"})
             await check_page(tab)
             await tab.follow("Save")
