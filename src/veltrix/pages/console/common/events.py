@@ -27,7 +27,7 @@ from veltrix.foundation.schemas.payment_methods import TextOut
 from veltrix.foundation.schemas.registration_responses import RegistrationOut
 from veltrix.foundation.web.problems import Problem
 from veltrix.pages.console.common.pages import Fields, Visitor
-from veltrix.pages.console.common.ticket_types import step_groups, ticket_types
+from veltrix.pages.console.common.ticket_types import step_groups, ticket_types, venue_pool
 
 _LISTED_TITLES_MAX: Final = 4
 
@@ -215,8 +215,10 @@ def online_keys_of(event: EventOut) -> list[str]:
 
 
 def lacks_online_seats(event: EventOut) -> bool:
-    """Whether the event is hybrid, and can still get seats for online guests."""
-    return is_hybrid(event) and all(ONLINE_POOL not in step.pools for step in event.ticket_types)
+    """Whether the event is hybrid, but all its tickets take seats in the room."""
+    shares_room = bool(venue_pool(event) or event.hall)
+    is_key_free = all(ONLINE_POOL not in step.pools for step in event.ticket_types)
+    return is_hybrid(event) and shares_room and is_key_free
 
 
 def _venue(event: EventOut) -> Text | None:
