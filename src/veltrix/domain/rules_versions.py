@@ -112,6 +112,7 @@ class Since:
     CLOSED_PERIODS: Final = 16  # cancelling several dates need not end their series
     FOLLOWERS: Final = 16  # and people who wait for a sale
     NAME_EXPIRY: Final = 16
+    IMPORTS_WITHOUT_EMAIL: Final = 16
     NEWS: Final = 16  # messages without an event, and their category of mail
     SERIES_TEXTS: Final = 16  # an update of a series can bring texts that its source event does not get
     CONSENT_WORDINGS: Final = 16  # every process asks each wording of a question in a booking
@@ -269,6 +270,7 @@ class Fix(Enum):
     MONEY_STAYS_WITH_PAYER = 16, "donations and chargebacks that stay with the payer after a transfer"
     RETURNS_AFTER_TRANSFER = 16, "returns of groups in which a seat was transferred"
     WAIVER_LOWERS_DONATIONS = 16, "waivers that lower donations first"
+    POSTPONEMENT_IN_XML = 16, "electronic invoices that name a postponed event's planned date"
     DAYS_KEEP_PLAN = 16, "moved days that remember their planned start"
     LATE_WITHDRAWALS = 16, "withdrawing a consent after its event was cancelled"
 

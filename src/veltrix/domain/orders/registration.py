@@ -184,6 +184,8 @@ class Invoice(Struct, frozen=True):
     """Whether other invoices of the order stay valid beside this document."""
     undated: bool | UnsetType = UNSET
     """Whether the event was postponed, so that `starts` and `ends` are abandoned."""
+    postponement_in_xml: bool | UnsetType = UNSET
+    """Whether the XML names the abandoned date, as the PDF does. Before rules 16, it has no date."""
 
     @property
     def is_test_mode(self) -> bool:

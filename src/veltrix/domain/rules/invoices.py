@@ -330,7 +330,7 @@ def _add_invoice(
         separate=bool(other_tickets and open_invoices(after, order)) or UNSET,
         undated=any(line.undated for line in lines) or undated,
     )
-    after.invoices = (*(after.invoices or ()), invoice)
+    _append_document(after, invoice, draft)
     if order == order_awaiting_invoice(after):
         after.invoice_wish = UNSET
 
@@ -358,7 +358,13 @@ def _add_credit_note(
         range=_number_range(event),
         separate=len(open_invoices(after, draft.order)) > 1 or UNSET,
     )
-    after.invoices = (*(after.invoices or ()), credit_note)
+    _append_document(after, credit_note, draft)
+
+
+def _append_document(after: Registration, document: Invoice, draft: _Draft) -> None:
+    if document.undated and draft.rules >= Fix.POSTPONEMENT_IN_XML.since:
+        document = replace(document, postponement_in_xml=True)
+    after.invoices = (*(after.invoices or ()), document)
 
 
 def _next_number(event: EventState, after: Registration) -> int:

@@ -69,7 +69,7 @@ def write_electronic(invoice: Invoice, texts: InvoiceTexts, terms: str, notes: M
     """Return the invoice as XML.
 
     `terms` is the text that says how to pay, or which document is corrected. `notes` maps subject codes to
-    legal notes.
+    notes; a general note has the code "".
     """
     specification = _XRECHNUNG if texts.profile is Profile.XRECHNUNG else _EN_16931
     type_code = _CREDIT_NOTE if invoice.cancels else _INVOICE
@@ -152,7 +152,7 @@ def _lines(invoice: Invoice, texts: InvoiceTexts) -> list[str]:
 
 def _delivery(invoice: Invoice) -> str:
     """Return the date of delivery (BT-72), which is optional. The schema requires its parent element."""
-    if invoice.undated:
+    if invoice.undated and not invoice.postponement_in_xml:
         return "<ram:ApplicableHeaderTradeDelivery/>"
     day = _node("ram:OccurrenceDateTime", _date(invoice.ends[:10]))
     return _node("ram:ApplicableHeaderTradeDelivery", _node("ram:ActualDeliverySupplyChainEvent", day))

@@ -73,9 +73,12 @@ class _InvoiceLayout:
         # The XML must give a reason for untaxed lines, so a default stands in for the seller's own.
         if not content.exempt:
             content = msgspec.structs.replace(content, exempt=self._words["exempt"])
-        return write_electronic(
-            self._invoice, content, self._payment_terms() or self._correction_note(), self._legal_notes()
-        )
+        notes = self._legal_notes()
+        if self._invoice.postponement_in_xml:  # the date of delivery cannot say that it is abandoned
+            colon = texts(self._invoice.language, "formats")["colon"]
+            notes[""] = f"{self._words['service']}{colon} {self._service_period()}"
+        terms = self._payment_terms() or self._correction_note()
+        return write_electronic(self._invoice, content, terms, notes)
 
     def render_input(self) -> InvoiceRenderInput:
         invoice, content, words = self._invoice, self._content, self._words
@@ -184,20 +187,21 @@ class _InvoiceLayout:
             "AAB": words["no_discount"],
         }
 
+    def _service_period(self) -> str:
+        invoice = self._invoice
+        period = " – ".join(dict.fromkeys(self._day(day) for day in (invoice.starts, invoice.ends)))
+        return abandoned_text(period, invoice.language) if invoice.undated else period
+
     def _header_rows(self) -> list[list[str]]:
         invoice = self._invoice
         words = self._words
         buyer = self._content.buyer
-        service_period = " – ".join(dict.fromkeys(self._day(day) for day in (invoice.starts, invoice.ends)))
         paid_on = "" if invoice.cancels or not self._content.paid_on else self._day(self._content.paid_on)
         rows = [
             (words["number"], invoice.name),
             (words["date"], self._day(invoice.date)),
             (words["paid_on"], paid_on),
-            (
-                words["service"],
-                abandoned_text(service_period, invoice.language) if invoice.undated else service_period,
-            ),
+            (words["service"], self._service_period()),
             (words["order"], buyer.order),
             (words["buyer_vat_id"], buyer.vat_id),
             (words["buyer_tax_number"], buyer.tax_number),

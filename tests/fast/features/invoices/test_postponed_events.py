@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.invoices.electronic import EN_16931, rule_set, values, xml_documents
 from tests.support.invoices.lost_addresses import (
     COMPANY,
     approve,
@@ -56,7 +57,6 @@ async def test_invoice_and_printed_documents_do_not_announce_the_old_date():
         await approve(platform, order)
         (invoice,) = (await invoices_of(platform, order))["items"]
         path = f"/v1/registrations/{order['id']}/invoices/{invoice['number']}"
-        assert "OccurrenceDateTime" not in (await platform.organizer.get(f"{path}/xml")).text
         for document, words in {
             f"{path}/pdf": "4 October 2031 (postponed)",
             f"{event.path}/qr-code?format=pdf": "Postponed, new date to follow",
@@ -64,6 +64,25 @@ async def test_invoice_and_printed_documents_do_not_announce_the_old_date():
         }.items():
             text = content_of((await platform.organizer.get(document)).content)["pages"][0]["text"]
             assert words in text and "4 October" not in text.replace(words, "")
+
+
+@pytest.mark.extended
+async def test_electronic_invoices_name_the_postponed_date_and_issued_ones_never_change():
+    async with running_platform(rules_version=15) as platform:
+        await platform.wait_for_rules_adoption()
+        _, order = await postponed_with_application(platform)
+        await approve(platform, order)
+        (issued,) = await xml_documents(platform, order["id"])
+        await platform.adopt_newest_rules()
+        await request_invoice(platform, order, name="Other Ltd")
+        unchanged, credit_note, invoice = await xml_documents(platform, order["id"])
+    assert unchanged == issued and not values(issued, "OccurrenceDateTime")
+    with rule_set(EN_16931) as failed_rules:
+        for xml in credit_note, invoice:
+            assert values(xml, "OccurrenceDateTime/DateTimeString") == ["20311004"]
+            notes = [" ".join(note.split()) for note in values(xml, "IncludedNote/Content")]
+            assert any(note.endswith(": 4 October 2031 (postponed)") for note in notes)
+            assert failed_rules(xml) == []
 
 
 @pytest.mark.parametrize("is_lost", [True, False])

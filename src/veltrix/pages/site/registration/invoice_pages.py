@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
-from functools import partial
 from typing import Any
 
 import msgspec
@@ -25,7 +24,6 @@ from veltrix.features.invoices.issuing import InvoiceService
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.formats.texts import texts
-from veltrix.foundation.schemas.countries import country_options
 from veltrix.foundation.schemas.registration_requests import BUYER_FIELDS, Buyer
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.operations import html_page
@@ -129,7 +127,6 @@ class InvoicePart:
             "known": InvoiceParty("", country=invoicing_settings.country)
             if invoice_texts is None
             else invoice_texts.buyer,
-            "countries": partial(country_options, language),
             # The address fields that the buyer must fill in.
             "needed": ADDRESS_FIELDS if await invoices.needs_address(bill) else (),
         }
