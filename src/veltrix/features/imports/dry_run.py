@@ -97,14 +97,15 @@ class DryRun:
 
         `arrangement` overrides the event's payment terms: free, paid elsewhere, or to be paid later.
         """
-        # `row.person` is the keyed hash of the row's e-mail address.
-        if row.person not in self._event_state.people:
-            self._event_state.people[row.person] = await self._load_person(row.person)
+        # Each guest without an address is a distinct person.
+        person = row.person or self._cached_event.hashes.person(row.command)
+        if person not in self._event_state.people:
+            self._event_state.people[person] = await self._load_person(person)
         event = self._cached_event.event
         now_ms = self._clock.now_ms()
         request = replace(request, tickets=with_whole_groups(event.spec, request.tickets))
         type_keys = tuple(ticket.ticket_type for ticket in request.tickets)
-        body = Register(row.person, _EMPTY_PAYLOAD, type_keys, form_version, source=Source.IMPORT)
+        body = Register(person, _EMPTY_PAYLOAD, type_keys, form_version, source=Source.IMPORT)
         body.arrangement = arrangement
         add_ticket_choices(request, body)
         if seat_planner:

@@ -15,20 +15,29 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.identifiers import REGISTRATION
-from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus, Source
 from veltrix.domain.outcomes import Outcome
 from veltrix.features.registrations.imported_metadata import ORDER_KEY
-from veltrix.formats.formatting.name_matching import name_key
+from veltrix.formats.formatting.name_matching import fold_name, name_key
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.schemas.personal_data import decrypt_payloads
 from veltrix.foundation.web.problems import Problem
-from veltrix.ports.paging import history_of
+from veltrix.ports.paging import history_of, registration_pages
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 
+_Group = tuple[str, str]
+"""What the rows that compete for the same registrations share: a person, or else a name."""
+
 _POLL_S: Final = 0.05
 _REGISTER: Final = "register"
+NO_ADDRESS: Final = ""
+
+
+def comparable_name(name: str, *, has_address: bool) -> str:
+    """Normalize a name. Names that only sound alike are one person's only if they share an address."""
+    return name_key(name) if has_address else fold_name(name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +45,7 @@ class RowIdentity:
     """The values by which an import row is compared with existing registrations."""
 
     person: str
-    """The keyed hash of the e-mail address."""
+    """The keyed hash of the e-mail address, or `NO_ADDRESS`."""
     name: str
     """The normalized name."""
     ticket_types: tuple[str, ...]
@@ -45,6 +54,10 @@ class RowIdentity:
     """The id of the command that registers this row. It stays the same when the import is retried."""
     order: str = ""
     """The order number in the ticketing product that exported the file, if any."""
+
+    @property
+    def group(self) -> _Group:
+        return self.person, "" if self.person else self.name
 
 
 @dataclass(slots=True)
@@ -74,6 +87,8 @@ class DuplicateFinder:
     A row matches a registration with the same address, name and tickets. So two people may share an address,
     a person may get another ticket later, and two equal rows are two registrations. Failing that, a row
     matches the same order of another product, whose tickets may have changed between two exports.
+
+    A row without an address is compared with the guests of that name whom the organizer added or imported.
     """
 
     def __init__(
@@ -82,10 +97,11 @@ class DuplicateFinder:
         self._ports = ports
         self._gateway = gateway
         self._cached_event = cached_event
-        self._rows_by_person: dict[str, list[RowIdentity]] = defaultdict(list)
+        self._rows_by_group: dict[_Group, list[RowIdentity]] = defaultdict(list)
         for row in rows:
-            self._rows_by_person[row.person].append(row)
-        self._searches: dict[str, asyncio.Task[dict[str, Registration]]] = {}
+            self._rows_by_group[row.group].append(row)
+        self._guests_by_name: dict[str | None, list[_ExistingRegistration]] = defaultdict(list)
+        self._searches: dict[_Group, asyncio.Task[dict[str, Registration]]] = {}
 
     async def wait_until_decided(self) -> None:
         """Wait until the registrations that are already queued have been stored, so that searches find them.
@@ -104,17 +120,37 @@ class DuplicateFinder:
                 raise Problem("event_busy")
             await asyncio.sleep(_POLL_S)
 
+    async def load_guests_without_address(self) -> None:
+        """Load the candidates for rows without an address. No index has names, so this reads every order.
+
+        A guest may have been renamed, or given an address, since the last import.
+        """
+        names = {name for person, name in self._rows_by_group if person == NO_ADDRESS}
+        if not names:
+            return
+        event = self._cached_event.event.id
+        seen_people = {person for person, _ in self._rows_by_group}  # these have rows of their own
+        async for page in registration_pages(self._ports.queries, Filter(event)):
+            orders = [order for order in page if order.source is not Source.PUBLIC]
+            contacts = await decrypt_payloads(self._ports.vault, event, [order.payload for order in orders])
+            for order, contact in zip(orders, contacts, strict=True):
+                is_candidate = contact and (not contact.email or fold_name(contact.name) in names)
+                if is_candidate and order.person not in seen_people:
+                    seen_people.add(order.person)
+                    for existing in await self._load_existing(order.person, has_address=False):
+                        self._guests_by_name[existing.name].append(existing)
+
     def prefetch(self, rows: Iterable[RowIdentity]) -> None:
         """Start the searches for these rows in advance."""
         for row in rows:
-            if row.person not in self._searches:
-                self._searches[row.person] = asyncio.create_task(self._match_rows(row.person))
+            if row.group not in self._searches:
+                self._searches[row.group] = asyncio.create_task(self._match_rows(row.group))
 
     async def find_match(self, row: RowIdentity) -> Registration | None:
         """Return the registration that the row duplicates, in its current state, or None."""
         self.prefetch([row])
         # A person's rows share one search, which a cancelled caller must not cancel for the others.
-        return (await asyncio.shield(self._searches[row.person])).get(row.command)
+        return (await asyncio.shield(self._searches[row.group])).get(row.command)
 
     async def find_by_id(self, registration_id: str) -> Registration | None:
         """This event's registration with the id that a row of a re-imported export carries."""
@@ -130,17 +166,19 @@ class DuplicateFinder:
         for task in self._searches.values():
             task.cancel()
 
-    async def _match_rows(self, person: str) -> dict[str, Registration]:
-        """Return the registrations that a person's rows duplicate, by the row's command id."""
-        candidates = await self._load_existing(person)
+    async def _match_rows(self, group: _Group) -> dict[str, Registration]:
+        """Return the registrations that a group's rows duplicate, by the row's command id."""
+        person, name = group
+        found = await self._load_existing(person, has_address=True) if person else self._guests_by_name[name]
+        candidates = sorted(found, key=lambda candidate: candidate.registration.status not in ACTIVE)
         # An earlier attempt of this same import may have registered some rows. Those are not duplicates,
         # since their commands will return the stored results. Leave out such rows and their registrations.
         existing_commands = {existing.command for existing in candidates}
-        commands = {row.command for row in self._rows_by_person[person]}
+        commands = {row.command for row in self._rows_by_group[group]}
         matched_ids = {existing.registration.id for existing in candidates if existing.command in commands}
         matches: dict[str, Registration] = {}
         for is_match in (_has_same_tickets, _is_same_order):
-            for row in self._rows_by_person[person]:
+            for row in self._rows_by_group[group]:
                 if row.command in existing_commands or row.command in matches:
                     continue
                 remaining = (each for each in candidates if each.registration.id not in matched_ids)
@@ -150,8 +188,8 @@ class DuplicateFinder:
                     matches[row.command] = match.registration
         return matches
 
-    async def _load_existing(self, person: str) -> list[_ExistingRegistration]:
-        """The person's registrations, active ones first. Expired holds do not count."""
+    async def _load_existing(self, person: str, *, has_address: bool) -> list[_ExistingRegistration]:
+        """The person's registrations, for rows with or without an address. Expired holds do not count."""
         queries = self._ports.queries
         event = self._cached_event.event.id
         versions = [
@@ -176,11 +214,11 @@ class DuplicateFinder:
             current = current_by_id.get(version.id) or await queries.registration(version.id) or version
             if current.status is RegistrationStatus.EXPIRED:
                 continue
-            name = None if contact is None else name_key(contact.name)
+            name = None if contact is None else comparable_name(contact.name, has_address=has_address)
             ticket_types = tuple(sorted(ticket.ticket_type for ticket in version.tickets_and_donations()))
             order_number = ""
             # Ignore an order number that the registrant entered, because it did not come from an import.
             if contact and contact.metadata_authors.get(ORDER_KEY) is not Actor.REGISTRANT:
                 order_number = contact.metadata.get(ORDER_KEY, "")
             unexpired.append(_ExistingRegistration(command, name, ticket_types, current, order_number))
-        return sorted(unexpired, key=lambda candidate: candidate.registration.status not in ACTIVE)
+        return unexpired

@@ -23,6 +23,7 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, QuestionKind
 from veltrix.domain.orders.registration import Arrangement, RegistrationStatus
+from veltrix.domain.rules_versions import Since
 from veltrix.features.bulk.job_operations import JobOut, job_created
 from veltrix.features.bulk.job_reports import ItemResult, JobReports, ListedPerson, ReportProgress
 from veltrix.features.events.operations import load_own_event
@@ -69,6 +70,7 @@ _FIELDS: Final = (
     "paid", "price", "order", "buyer_name", "buyer_first", "buyer_last", "buyer_email", "locale",
     "form_version",
 )  # fmt: skip
+_NEWER_OPTIONS: Final = {"statuses": Since.GUEST_LIST_IMPORTS, "missing_email": Since.IMPORTS_WITHOUT_EMAIL}
 _METADATA_PREFIX: Final = "metadata."
 _SUMMARY_PREFIX: Final = b'{"summary":'
 
@@ -81,7 +83,7 @@ class UploadOut(msgspec.Struct):
 
     `fields` lists the fields that a column can be mapped to; `metadata.NAME` stores the column as metadata.
     `product` is the product that exported the list, if recognized. `arrangements` lists the applicable
-    payment arrangements.
+    payment arrangements. `rows_without_email` counts the rows that need the option `missing_email`.
     """
 
     id: str
@@ -92,6 +94,7 @@ class UploadOut(msgspec.Struct):
     fields: list[str]
     product: str
     arrangements: list[Arrangement]
+    rows_without_email: int = 0
 
 
 class ImportBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -102,6 +105,7 @@ class ImportBody(msgspec.Struct, forbid_unknown_fields=True):
     it. `incomplete`: also register people who lack answers to required questions. `tickets`: the category of
     each ticket name; empty to leave its rows out. `arrangement`: for rows that do not say whether they are
     paid. `statuses`: what each value in the column of statuses means; empty to leave its rows out.
+    `missing_email`: also register people without an e-mail address.
     """
 
     columns: Annotated[
@@ -127,6 +131,7 @@ class ImportBody(msgspec.Struct, forbid_unknown_fields=True):
         ]
         | UnsetType
     ) = UNSET
+    missing_email: bool | UnsetType = UNSET
 
 
 class ImportParams(ImportBody, kw_only=True):
@@ -258,8 +263,9 @@ class ImportJobs:
         ]
         if fields_needing_upgrade and not await self._supports_arrangements(event):
             raise invalid_body(*(FieldFault(f"/{name}", "needs_upgrade") for name in fields_needing_upgrade))
-        if body.statuses is not UNSET and not await self._may_map_statuses(event):
-            raise invalid_body(FieldFault("/statuses", "needs_upgrade"))
+        for name, since in _NEWER_OPTIONS.items():
+            if getattr(body, name) is not UNSET and not await self._has_rules(event, since):
+                raise invalid_body(FieldFault(f"/{name}", "needs_upgrade"))
         params = ImportParams(**msgspec.structs.asdict(body), upload=upload_id)
         started = await self._jobs.start(
             key, self.job_kind, params, event=event.id, total=upload.seen.rows,
@@ -317,6 +323,7 @@ class ImportJobs:
             dry_run=not job.begun,
             reregister_cancelled=params.again,
             allow_missing_answers=params.incomplete is True,
+            allow_missing_email=params.missing_email is True,
             quiet=params.quiet is True,
         )
         import_run = self._importer.prepare(
@@ -385,8 +392,8 @@ class ImportJobs:
     async def _supports_arrangements(self, event: Event) -> bool:
         return await self._importer.supports_arrangements(await self._event_cache.find(event.id))
 
-    async def _may_map_statuses(self, event: Event) -> bool:
-        return await self._importer.may_map_statuses(await self._event_cache.find(event.id))
+    async def _has_rules(self, event: Event, version: int) -> bool:
+        return await self._importer.has_rules(await self._event_cache.find(event.id), version)
 
     async def _upload_out(self, upload_id: str, overview: FileOverview, event: Event) -> UploadOut:
         has_prices = any(ticket_type.price_minor for ticket_type in event.spec.ticket_types)
@@ -394,7 +401,7 @@ class ImportJobs:
         may_arrange = (has_prices or event.spec.holds is not None) and await self._supports_arrangements(
             event
         )
-        if not await self._may_map_statuses(event):
+        if not await self._has_rules(event, Since.GUEST_LIST_IMPORTS):
             for column in overview.columns:
                 column.statuses = {}
         return UploadOut(
@@ -406,6 +413,7 @@ class ImportJobs:
             _mappable_fields(event),
             overview.file.product,
             list(Arrangement) if may_arrange else [],
+            overview.rows_without_email if await self._has_rules(event, Since.IMPORTS_WITHOUT_EMAIL) else 0,
         )
 
 
@@ -435,7 +443,7 @@ def _mapping_faults(body: ImportBody, event: Event, overview: FileOverview) -> I
     all_type_keys = [ticket_type.key for ticket_type in event.spec.ticket_types]
     if not set((body.tickets or {}).values()) <= {"", *all_type_keys}:
         yield FieldFault("/tickets", "wrong_value", {"expected": ", ".join(all_type_keys)})
-    for name in ("name", "email"):
+    for name in ("name",) if body.missing_email else ("name", "email"):
         if name not in present_fields(mapped):
             yield FieldFault(f"/{name}", "not_chosen")
     if "categories" not in mapped and not body.ticket_type and len(main_type_keys) > 1:

@@ -60,6 +60,7 @@ _QUERY_VALUES: Final = {
     "again": ("cancelled",),
     "dates": tuple(DayMonth),
     "unanswered": ("accept",),
+    "missing_email": ("accept",),
     "mail": ("true", "false"),
     "arrangement": tuple(Arrangement),
     "guess": tuple(Guess),
@@ -125,6 +126,12 @@ class ImportOperations:
             QueryParam(
                 "unanswered",
                 "`accept`: also register people who lack answers to required questions.",
+                {"type": "string", "enum": ["accept"]},
+            ),
+            QueryParam(
+                "missing_email",
+                "`accept`: also register people without an e-mail address. They get no mail, and a later "
+                "import recognizes them by name and tickets.",
                 {"type": "string", "enum": ["accept"]},
             ),
             QueryParam(
@@ -205,6 +212,7 @@ class ImportOperations:
         read_options.reregister_cancelled = options.reregister_cancelled
         read_options.arrangement = options.arrangement
         read_options.guess = options.guess
+        read_options.allow_missing_email = options.allow_missing_email
         return await cancel_on_disconnect(request, read_spreadsheet(self._isolation, raw, read_options))
 
 
@@ -218,6 +226,7 @@ def _parse_options(query: Query) -> ImportOptions:
         reregister_cancelled="again" in query,
         date_order=query.get("dates", ""),
         allow_missing_answers="unanswered" in query,
+        allow_missing_email="missing_email" in query,
         quiet=query.get("mail") == "false",
         arrangement=Arrangement(query["arrangement"]) if "arrangement" in query else None,
         guess=Guess(query.get("guess", Guess.HEADINGS)),

@@ -30,9 +30,9 @@ from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.values import replace
 from veltrix.features.bulk.job_reports import ListedPerson, ListedTicket
 from veltrix.features.imports.dry_run import DryRun
-from veltrix.features.imports.duplicates import DuplicateFinder, RowIdentity
+from veltrix.features.imports.duplicates import NO_ADDRESS, DuplicateFinder, RowIdentity, comparable_name
 from veltrix.features.imports.file_reader import ImportList, ImportRow
-from veltrix.features.imports.parsing.layouts import OWN_PRODUCT
+from veltrix.features.imports.parsing.layouts import OWN_PRODUCT, has_cue
 from veltrix.features.imports.parsing.reader_protocol import Guess
 from veltrix.features.imports.report import (
     ImportSummary,
@@ -44,7 +44,6 @@ from veltrix.features.imports.report import (
 from veltrix.features.imports.seat_planner import SeatPlanner
 from veltrix.features.registrations.imported_metadata import AMOUNT_KEY, ORDER_KEY
 from veltrix.features.registrations.register import RegisterHandler, validate_registration
-from veltrix.formats.formatting.name_matching import name_key
 from veltrix.formats.formatting.seat_labels import reserved_seats_label
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.commands.gateway import DecidedCommand, QueuedCommand
@@ -90,6 +89,8 @@ class ImportOptions:
     """The `DayMonth` order of ambiguous dates, or empty to infer it."""
     allow_missing_answers: bool = False
     """Whether to accept rows that lack answers to required questions."""
+    allow_missing_email: bool = False
+    """Whether to accept rows that lack an e-mail address."""
     quiet: bool = False
     """Whether to register people without mailing them."""
     arrangement: Arrangement | None = None
@@ -145,6 +146,11 @@ def _listed_person(row: _ValidatedRow) -> ListedPerson | UnsetType:
     return ListedPerson(*name_and_email(body.contact), tickets, row.arrangement or None, amount)
 
 
+def _may_be_guest(name: str) -> bool:
+    """Whether a row without an address names somebody, unlike a row of totals or dashes."""
+    return any(map(str.isalpha, name)) and not has_cue("total", name)
+
+
 class ImportSpec(NamedTuple):
     """What to import into which event, and the request that started the import."""
 
@@ -181,9 +187,9 @@ class Importer:
         """Whether the event's rules version supports payment arrangements."""
         return await self._submitter.gateway.has_journal(cached_event.partition)
 
-    async def may_map_statuses(self, cached_event: CachedEvent) -> bool:
-        """Whether every process can read an import job that maps statuses."""
-        return await self._submitter.gateway.has_rules(cached_event.partition, Since.GUEST_LIST_IMPORTS)
+    async def has_rules(self, cached_event: CachedEvent, version: int) -> bool:
+        """Whether every process can read an import job with the options of this rules version."""
+        return await self._submitter.gateway.has_rules(cached_event.partition, version)
 
     def prepare(self, import_spec: ImportSpec) -> ImportRun:
         """Create an import run, which starts only when its report is read."""
@@ -308,10 +314,13 @@ class ImportRun:
                     spec,
                     private_domains,
                     incomplete=self._options.allow_missing_answers,
+                    email_optional=self._options.allow_missing_email and _may_be_guest(body.contact.name),
                 )
+                if not email:
+                    validated.body.mail = False
                 validated.identity = RowIdentity(
-                    person=self._cached_event.hashes.person(email),
-                    name=name_key(body.contact.name),
+                    person=self._cached_event.hashes.person(email) if email else NO_ADDRESS,
+                    name=comparable_name(body.contact.name, has_address=bool(email)),
                     ticket_types=tuple(
                         sorted(
                             ticket.ticket_type for ticket in with_whole_groups(spec, validated.body.tickets)
@@ -441,6 +450,7 @@ class ImportRun:
         """Wait until earlier registrations are visible, and load what the rows need. Return any failure."""
         try:
             await duplicates.wait_until_decided()
+            await duplicates.load_guests_without_address()
             self._supports_arrangements = await self._submitter.gateway.has_journal(
                 self._cached_event.partition
             )
@@ -515,7 +525,7 @@ class ImportRun:
             report.sheet_row = row.sheet_row
         if self._options.dry_run:
             report.person = _listed_person(validated)
-        if report.result == "accepted" and validated.body is not None:
+        if report.result == "accepted" and validated.body is not None and validated.body.contact.email:
             tickets = validated.body.tickets
             attendee_emails = {
                 ticket.attendee.email
@@ -539,9 +549,10 @@ class ImportRun:
         http_request, cached_event = self._http_request, self._cached_event
         # The request's language is the organizer's, so the attendees get the event's default language.
         locale = cached_event.event.spec.title.default
+        is_quiet = self._options.quiet or not row.body.contact.email
         envelope = await self._register_handler.build_envelope(
             self._request_of(row.source), cached_event, row.body, Source.IMPORT, locale,
-            incomplete=self._options.allow_missing_answers, quiet=self._options.quiet,
+            incomplete=self._options.allow_missing_answers, quiet=is_quiet,
         )  # fmt: skip
         assert isinstance(envelope.body, Register)
         envelope.body.arrangement = row.arrangement
@@ -615,7 +626,8 @@ class ImportRun:
 
     def _duplicate_report(self, row: ImportRow, existing: Registration) -> RowReport:
         cancelled = existing.status is RegistrationStatus.CANCELLED
-        fault = FieldFault("/contact/email", "was_cancelled" if cancelled else "has_ticket")
+        field = "/contact/email" if row.body().contact.email else "/contact/name"
+        fault = FieldFault(field, "was_cancelled" if cancelled else "has_ticket")
         report = self._refusal_report(row, Refusal.ALREADY_REGISTERED, [fault])
         report.registration, report.status = existing.id, existing.status.value
         return report

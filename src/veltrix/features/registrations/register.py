@@ -517,7 +517,7 @@ class RegisterHandler:
             self._settings.current.private_domains,
             incomplete=incomplete,
             needs_names=needs_names,
-            email_optional=source is Source.ORGANIZER and body.mail is False,
+            email_optional=source is not Source.PUBLIC and body.mail is False,
         )
         return form, email, form_version
 

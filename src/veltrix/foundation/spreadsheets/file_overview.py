@@ -65,3 +65,4 @@ class FileOverview(msgspec.Struct):
     rows: int = 0
     columns: list[SeenColumn] = []
     faults: list[ReaderFault] = []
+    rows_without_email: int = 0

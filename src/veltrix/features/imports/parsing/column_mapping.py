@@ -19,7 +19,6 @@ from veltrix.features.imports.parsing.column_topics import (
     HEADCOUNT_TOPICS,
     Topic,
     are_counts,
-    are_mostly_distinct,
     field_by_stem,
     most_match,
     topic_of,
@@ -31,6 +30,7 @@ from veltrix.features.imports.parsing.layouts import (
     recognize_layout,
     status_meaning,
 )
+from veltrix.features.imports.parsing.name_columns import name_column_by_cells, name_columns_by_heading
 from veltrix.features.imports.parsing.reader_protocol import PLACE_FIELDS, ReadOptions
 from veltrix.features.registrations import exported_columns
 from veltrix.foundation.spreadsheets.cells import cell_at, column_index, filled_cells
@@ -293,6 +293,13 @@ class HeadingMatcher:
         fields = set(self.fields(row)) - {None}
         return len(fields) if fields & EMAIL_FIELDS else 0
 
+    def has_name_heading(self, row: list[str]) -> bool:
+        return not NAME_FIELDS.isdisjoint(map(standard_field_of, row[: limits.SPREADSHEET_COLUMNS_MAX]))
+
+    def score_without_email(self, row: list[str]) -> int:
+        """Like `score`, but a heading for names fits better than none."""
+        return 2 * self.score(row) or int(self.has_name_heading(row))
+
     def map_columns(
         self,
         row: list[str],
@@ -375,8 +382,8 @@ def guess_fields(
 ) -> list[str | None]:
     """Guess the field of each column from its heading and cells.
 
-    With `names_by_cells`, a column whose cells look like full names may become the name column whatever its
-    heading.
+    With `names_by_cells`, a column whose cells look like full names may become the name column although its
+    heading is unknown.
     """
     header_row = header_row[: limits.SPREADSHEET_COLUMNS_MAX]
     fields = list[str | None]()
@@ -390,46 +397,48 @@ def guess_fields(
             if fields[index] is None:
                 name = field_by_cells(text, filled_cells(rows, index))
                 fields[index] = None if name in fields else name
-    # Beside a column of last names, a "name" column may be redundant, or hold the first names.
+
+    def unmapped() -> dict[int, str]:
+        return {index: text for index, text in enumerate(header_row) if fields[index] is None}
+
+    if "name" not in present_fields(fields):
+        for index, name in name_columns_by_heading(unmapped(), rows, matcher.is_name).items():
+            fields[index] = name
     if "last" in fields and "name" in fields:
-        index = fields.index("name")
-        if is_free_form and standard_field_of(header_row[index]) is None and "first" in fields:
-            fields[index] = None  # it was only a vague guess
-        elif "first" not in fields and not most_match(lambda cell: " " in cell, filled_cells(rows, index)):
-            fields[index] = "first"
+        _reconsider_name_column(fields, header_row, rows, is_free_form=is_free_form)
 
     def may_be_ticket(cell: str) -> bool:
         return matcher.is_ticket_type(cell) or (matcher.is_name(cell) and not any(map(str.isdigit, cell)))
 
-    for index, text in enumerate(header_row[: len(fields)]):
-        is_candidate = fields[index] is None and "categories" not in fields
-        is_about_tickets = is_candidate and field_by_stem(text) == "categories"
+    for index, text in unmapped().items():
+        is_about_tickets = "categories" not in fields and field_by_stem(text) == "categories"
         if is_about_tickets and most_match(may_be_ticket, filled_cells(rows, index)):
             fields[index] = "categories"
-
-    def is_full_name(cell: str) -> bool:
-        return (
-            " " in cell and matcher.is_name(cell) and all(char.isalpha() or char in " ,.'’-" for char in cell)
-        )
 
     cell_checks: tuple[tuple[str, Callable[[str], bool]], ...] = (
         ("email", lambda cell: "@" in cell),
         ("categories", matcher.is_ticket_type),
-        ("name", is_full_name),
     )
     for name, fits in cell_checks:
-        if name in present_fields(fields) or (name == "name" and not names_by_cells):
-            continue
-        for index, assigned in enumerate(fields):
-            cells = filled_cells(rows, index)
-            if (
-                assigned is None
-                and (name != "name" or are_mostly_distinct(cells))
-                and most_match(fits, cells)
-            ):
-                fields[index] = name
-                break
+        fitting = [index for index in unmapped() if most_match(fits, filled_cells(rows, index))]
+        if fitting and name not in present_fields(fields):
+            fields[fitting[0]] = name
+    if names_by_cells and "name" not in present_fields(fields):
+        name_index = name_column_by_cells(unmapped(), rows, matcher.is_name)
+        if name_index is not None:
+            fields[name_index] = "name"
     return fields
+
+
+def _reconsider_name_column(
+    fields: list[str | None], header_row: list[str], rows: list[list[str]], *, is_free_form: bool
+) -> None:
+    """Beside a column of last names, a "name" column may be redundant, or hold the first names."""
+    index = fields.index("name")
+    if is_free_form and standard_field_of(header_row[index]) is None and "first" in fields:
+        fields[index] = None  # it was only a vague guess
+    elif "first" not in fields and not most_match(lambda cell: " " in cell, filled_cells(rows, index)):
+        fields[index] = "first"
 
 
 def _without_account_columns(header_row: list[str], rows: list[list[str]]) -> list[str]:

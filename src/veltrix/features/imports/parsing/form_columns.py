@@ -47,7 +47,7 @@ def field_by_cells(heading: str, cells: Sequence[str]) -> str | None:
     if are_statuses and (is_about_attendance or any(has_cue("attending", cell) for cell in meanings)):
         return "status"
     name_fields = [name for name in ("first", "last") if has_cue(name, heading)]
-    if name_fields and not are_statuses and Topic.GUESTS not in topics:
+    if name_fields and not are_statuses and Topic.GUESTS not in topics and not has_cue("no_person", heading):
         return name_fields[0] if len(name_fields) == 1 else "name"
     return None
 

@@ -63,6 +63,8 @@ class Layout(msgspec.Struct, forbid_unknown_fields=True):
     """Suffixes that may follow a stem, such as "led" in "Cancelled on"."""
     qualifiers: list[str] = []
     """Words that may accompany a stem, such as "on" in "Cancelled on"."""
+    name_headings: dict[str, list[str]] = {}
+    """For the full, first and last name, the headings in further languages, in order of preference."""
     stems: dict[str, list[str]] = {}
     """For each field, the word stems that identify its heading, such as "cancel"."""
     topics: dict[str, list[str]] = {}
@@ -137,6 +139,7 @@ def _layouts() -> list[Layout]:
             layout.method_headings,
             layout.filler_words,
             layout.qualifiers,
+            *layout.name_headings.values(),
             *layout.stems.values(),
             *layout.topics.values(),
             *layout.marks,

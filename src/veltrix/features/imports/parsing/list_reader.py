@@ -17,6 +17,7 @@ from veltrix.domain import limits
 from veltrix.features.imports.parsing.attendance import AttendanceReader
 from veltrix.features.imports.parsing.column_mapping import (
     API_COLUMNS,
+    EMAIL_FIELDS,
     REQUIRED_COLUMNS,
     ColumnMapping,
     HeadingMatcher,
@@ -70,7 +71,7 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
     overview = FileOverview(FileReport())
     try:
         matcher = HeadingMatcher(options)
-        rows, skipped_lines = read_rows(source.read(), options, matcher.score, overview.file)
+        rows, skipped_lines = read_rows(source.read(), options, matcher.score_without_email, overview.file)
         header_index = find_header_row(rows, matcher)
         overview.file.header_row = skipped_lines + header_index + 1
         data_rows = [row for row in rows[header_index + 1 :] if any(map(str.strip, row))]
@@ -80,6 +81,10 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
         width = min(max(map(len, [rows[header_index], *data_rows])), limits.SPREADSHEET_COLUMNS_MAX)
         heading = [*rows[header_index], *[""] * width][:width]  # padded or cut to `width`
         fields = guess_fields(matcher, heading, data_rows[: limits.IMPORT_GUESS_ROWS])
+        email_indexes = [index for index, field in enumerate(fields) if field in EMAIL_FIELDS]
+        overview.rows_without_email = sum(
+            not any("@" in cell_at(row, index) for index in email_indexes) for row in data_rows
+        )
         layout = recognize_layout(heading)  # which ticket shop's export this is, if any
         options.guess = Guess.CELLS  # detect columns by their contents as well as their headings
         overview.file.product = layout.name
@@ -152,13 +157,15 @@ def _detect_fields(
 
 def _convert_file(raw: bytes, options: ReadOptions, report: FileReport, output: BinaryIO) -> None:
     matcher = HeadingMatcher(options)
-    rows, skipped_lines = read_rows(raw, options, matcher.score, report)
+    rows, skipped_lines = read_rows(raw, options, matcher.score_without_email, report)
     header_index = find_header_row(rows, matcher)
     heading = _trimmed(rows[header_index])
     # With our own column names, an unknown column is a misspelt one, and its answers would be lost.
     is_api_format = report.format == "csv" and set(REQUIRED_COLUMNS) <= {cell.strip() for cell in heading}
     strict = options.unknown_columns == "refuse" or (is_api_format and options.unknown_columns != "ignore")
     optional = {"categories"} if len(options.ticket_types) == 1 else set()
+    if options.allow_missing_email:
+        optional.add("email")
     unnamed = [] if report.format == "csv" else _unnamed_columns(rows[header_index + 1 :], heading)
     if options.columns:
         columns = explicit_mapping(heading, options.columns)
@@ -212,7 +219,8 @@ def read_rows(
 def find_header_row(rows: list[list[str]], matcher: HeadingMatcher) -> int:
     """Return the index of the header row.
 
-    If no headings are recognized, use the first row that has too many cells to be a title.
+    Without a heading for addresses, use a row that has too many cells to be a title: the first one with a
+    heading for names, or else the first.
     """
     first = next((index for index, row in enumerate(rows) if any(map(str.strip, row))), None)
     if first is None:
@@ -226,7 +234,9 @@ def find_header_row(rows: list[list[str]], matcher: HeadingMatcher) -> int:
     top = rows[first : first + limits.SPREADSHEET_HEADER_ROWS_MAX]
     rows_before_addresses = takewhile(lambda row: "@" not in "".join(row), top)
     widths = [sum(bool(cell.strip()) for cell in row) for row in rows_before_addresses]
-    return next((index for index, width in enumerate(widths, first) if width * 2 > max(widths)), first)
+    wide = [index for index, width in enumerate(widths, first) if width * 2 > max(widths)]
+    with_names = [index for index in wide if matcher.has_name_heading(rows[index])]
+    return next(iter(with_names or wide), first)
 
 
 def _trimmed(row: list[str]) -> list[str]:

@@ -83,6 +83,8 @@ class ReadOptions(msgspec.Struct):
     """The members of `PLACE_FIELDS` that the event uses."""
     file_fields: list[str] = []
     """The fields of file upload questions. They are ignored, because a list has only file names."""
+    allow_missing_email: bool = False
+    """Whether the list may lack a column of e-mail addresses."""
 
 
 class ResultHeader(msgspec.Struct):

@@ -36,7 +36,7 @@ from veltrix.features.imports.parsing.column_topics import (
     topics_in,
 )
 from veltrix.features.imports.parsing.form_columns import field_by_cells
-from veltrix.features.imports.parsing.layouts import OWN_PRODUCT, Layout, Meaning, recognize_layout
+from veltrix.features.imports.parsing.layouts import OWN_PRODUCT, Layout, Meaning, has_cue, recognize_layout
 from veltrix.features.imports.parsing.places import PlaceNames, ticket_cells
 from veltrix.features.imports.parsing.reader_protocol import ParsedRow, ReadOptions
 from veltrix.features.imports.parsing.ticket_names import TicketNames, ticket_name
@@ -348,12 +348,13 @@ class RowConverter:
     def _last_names_first(self, rows: Sequence[list[str]]) -> bool:
         """Whether names are written "Last, First", judged by the heading or by the rows.
 
-        Only rows with an e-mail address count, because the others may be totals.
+        If some rows have an e-mail address, only those count, because the others may be totals.
         """
         if _LAST_FIRST_HEADING.fullmatch(normalize_heading(self._columns.headings.get("name", ""))):
             return True
-        row_cells = map(self._cells, rows)
-        return last_names_first(cells.get("name", "") for cells in row_cells if "@" in cells.get("email", ""))
+        row_cells = list(map(self._cells, rows))
+        with_address = [cells for cells in row_cells if "@" in cells.get("email", "")]
+        return last_names_first(cells.get("name", "") for cells in with_address or row_cells)
 
     def _cells(self, row: list[str]) -> dict[str, str]:
         return {name: row[index].strip() for name, index in self._columns.fields.items() if index < len(row)}
@@ -368,6 +369,8 @@ class RowConverter:
             "" if self._attendance_reader.meaning(text) is Meaning.BLANK else text for text in texts
         )
         name = full_name(name, first, last)
+        if "@" not in email and (has_cue("no_address", email) or not any(map(str.isalnum, email))):
+            email = ""
         if self._swap_names:
             name = first_name_first(name)
         return _Person(name, extract_email(addresses_in(email)[0]))

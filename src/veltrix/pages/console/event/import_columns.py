@@ -18,6 +18,7 @@ from urllib.parse import quote
 from veltrix.domain.orders.registration import Arrangement
 from veltrix.features.bulk.job_operations import JobOut
 from veltrix.features.imports.jobs import UploadOut
+from veltrix.features.imports.parsing.column_mapping import present_fields
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.spreadsheets.file_overview import SeenColumn
 from veltrix.foundation.web.problems import Problem
@@ -74,6 +75,8 @@ class ImportPages(PageGroup):
             "again": bool(fields.get("again")),  # also import people who have cancelled
             "incomplete": bool(fields.get("incomplete")),  # accept rows that lack required answers
         }
+        if fields.get("missing_email"):
+            body["missing_email"] = True
         if fields.get("dates"):  # whether the day or the month comes first
             body["dates"] = fields["dates"]
         if fields.get("arrangement"):  # how rows without payment information are paid
@@ -116,6 +119,7 @@ class ImportPages(PageGroup):
             fields = {f"column.{column.column}": column.field or "" for column in upload.columns}
             # Accept incomplete rows by default if a required question has no column.
             fields["incomplete"] = "" if required_answers <= set(fields.values()) else "1"
+            fields["missing_email"] = "1" if upload.rows_without_email == upload.rows else ""
             fields["arrangement"] = Arrangement.PAY_LATER
         titles = ticket_type_titles(visitor, event)
         words = visitor.text["columns"]
@@ -139,6 +143,7 @@ class ImportPages(PageGroup):
             unknown_tickets=_unknown_tickets(_column(upload, fields, "categories")),
             replacements=[("", ""), *titles.items(), (_EXCLUDE_OPTION, words["leave_out"])],
             asks_date=any(column.ambiguous_dates for column in upload.columns),
+            asks_name=problem is None and "name" not in present_fields(fields.values()),
             has_required=bool(required_answers),
         )
 

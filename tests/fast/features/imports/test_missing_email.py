@@ -1,0 +1,88 @@
+"""Tests importing guests without an e-mail address."""
+
+import pytest
+
+from tests.support.console.browsing import running_console
+from tests.support.imports.files import CAPACITY_100, import_file, preview, registered_people, report_of
+from tests.support.platform import running_platform
+
+ACCEPT = "?missing_email=accept"
+GUESTS = "Name,Email\nAnn Lee,ann@example.org\nAnn Lee,\nJan Meyer,-\nJan Meyer,n/a\n"
+
+
+async def results(platform, event, text, query=ACCEPT):
+    rows, _ = await import_file(platform, event, text.encode(), query=query)
+    return [row["result"] for row in rows]
+
+
+async def test_guests_without_an_address_need_the_option_and_are_imported_once():
+    async with running_platform() as platform:
+        event = await platform.open_event(**CAPACITY_100, categories=[{"key": "std"}])
+        assert await results(platform, event, GUESTS, "?dry_run=true") == ["accepted", *["invalid"] * 3]
+        assert await results(platform, event, GUESTS, f"{ACCEPT}&dry_run=true") == ["accepted"] * 4
+        assert await results(platform, event, GUESTS) == ["accepted"] * 4
+        longer = (
+            GUESTS.replace("Jan Meyer,-", "Jan Maier,\nJan Meyer,-")
+            + "Jan Meyer,\nEva,eva.org\nTotal,\n---,\n"
+        )
+        assert await results(platform, event, longer) == [
+            *("refused", "refused", "accepted", "refused", "refused"),
+            *("accepted", "invalid", "invalid", "invalid"),
+        ]
+        assert len(await registered_people(platform, event)) == 6
+
+
+async def test_interrupted_import_continues_with_a_namesake():
+    async with running_platform() as platform:
+        event = await platform.open_event(**CAPACITY_100, categories=[{"key": "std"}])
+        for content in b"Name\nAnn Lee\n", b"Name\nAnn Lee\nAnn Lee\n":
+            rows, _ = await import_file(
+                platform, event, content, query=ACCEPT, **{"idempotency-key": "list-1"}
+            )
+        assert [(row["result"], row["replayed"]) for row in rows] == [("accepted", True), ("accepted", False)]
+
+
+@pytest.mark.parametrize("contact", [{"name": "Anne Leigh"}, {"email": "ann@example.org"}])
+async def test_corrected_guest_is_still_recognized(contact):
+    async with running_platform() as platform:
+        await platform.wait_for_rules_adoption()
+        event = await platform.open_event(categories=[{"key": "std"}])
+        (row,), _ = await import_file(platform, event, b"Name\nAnn Lee\n", query=ACCEPT)
+        path = f"/v1/registrations/{row['registration']}"
+        response = await platform.organizer.patch(path, json={"contact": contact})
+        assert response.status_code == 200, response.text
+        assert await results(platform, event, "Name\nAnn Lee\n") == ["refused"]
+
+
+@pytest.mark.parametrize(
+    "text", ["Guests, 2027\n\nTable;Name\n1;Lee, Ann\n2;Chen, Bo\n", "Our guests\nName\nAnn Lee\nBo Chen\n"]
+)
+async def test_list_without_a_column_of_addresses_is_read_below_its_title(text):
+    async with running_platform() as platform:
+        event = await platform.open_event(categories=[{"key": "std"}])
+        await results(platform, event, text)
+        assert {name for name, *_ in await registered_people(platform, event)} == {"Ann Lee", "Bo Chen"}
+
+
+async def test_the_console_asks_for_the_names_and_offers_guests_without_an_address():
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
+        event = await platform.open_event(**CAPACITY_100)
+        member = await sign_in()
+        content = b"Job title,Azubi,Email\nHead Nurse,Ann Lee,a1@example.org\nData Analyst,Bo Chen,\n"
+        upload, _ = await preview(platform, event, content)
+        page = await member.open(f"/console/events/{event}/lists/{upload['id']}")
+        assert "Choose the column with the names." in page and "without an e-mail address (1)" in page
+        await member.send({"column.B": "name", "column.C": "email", "category": "std", "missing_email": "1"})
+        job = {"id": member.page.url.path.rpartition("/")[2]}
+        assert [row["result"] for row in await report_of(platform, job)] == ["accepted"] * 2
+        assert (await platform.organizer.get(f"/v1/jobs/{job['id']}")).json()["mails"] == 1
+
+
+async def test_job_refuses_the_option_while_older_processes_may_run():
+    async with running_platform(rules_version=15) as platform:
+        await platform.wait_for_rules_adoption()
+        event = await platform.open_event()
+        upload, refusal = await preview(platform, event, GUESTS.encode(), missing_email=True)
+        assert upload["rows_without_email"] == 0
+        assert [error["field"] for error in refusal["errors"]] == ["/missing_email"]
