@@ -13,7 +13,7 @@ from collections.abc import Callable
 from io import BytesIO
 from typing import BinaryIO, Final
 
-from PIL import Image
+from PIL import Image, ImageFilter, ImageOps, ImageStat
 
 from veltrix.domain import limits
 from veltrix.features.organizers.image_decoding import TooManyPixels, decode_image
@@ -23,6 +23,12 @@ _VECTOR_SIGNATURE: Final = re.compile(
 )
 """How PDF, Illustrator, EPS and SVG files begin."""
 _PNG_MAX_BYTES: Final = 100_000
+_PHOTO_SIZE_RATIO: Final = 3
+"""A photo is at least this many times larger as PNG than as JPEG, and a drawing is not."""
+_DARK_BACKGROUND: Final = "#1a1b25"
+_VISIBLE_CONTRAST_SHARE: Final = 0.4
+"""A logo is too light if white leaves it less than this share of its contrast on `_DARK_BACKGROUND`."""
+_LOGO_MARGIN_SHARE: Final = 0.12  # of the shorter side
 _LOGO_QUALITY: Final = 88
 _PHOTO_QUALITY: Final = 80
 _Encode = Callable[[Image.Image], tuple[str, bytes]]
@@ -54,24 +60,51 @@ def _encode(source: BinaryIO, output: BinaryIO, max_size: tuple[int, int], encod
 
 
 def _logo_bytes(logo: Image.Image) -> tuple[str, bytes]:
-    """Encode as PNG, which keeps edges sharp. If that is too large, use JPEG, or fewer colours for a
-    transparent image.
+    """Encode a drawing as PNG, which keeps edges sharp, and a photo as JPEG. A large transparent image gets
+    fewer colours instead.
 
     All mail programs show these formats, unlike WebP.
     """
+    if logo.mode == "RGBA" and logo.getchannel("A").getextrema() == (255, 255):
+        logo = logo.convert("RGB")
+    if logo.mode == "RGBA" and _is_too_light(logo):
+        logo = _on_dark_background(logo)
     content = _to_bytes(logo, "PNG", optimize=True)
+    if logo.mode == "RGB":
+        jpeg = _to_bytes(logo, "JPEG", quality=_LOGO_QUALITY, optimize=True)
+        if len(content) > min(_PNG_MAX_BYTES, _PHOTO_SIZE_RATIO * len(jpeg)):
+            return "jpg", jpeg
     if len(content) <= _PNG_MAX_BYTES:
         return "png", content
-    if logo.mode == "RGB":
-        return "jpg", _to_bytes(logo, "JPEG", quality=_LOGO_QUALITY, optimize=True)
     return "png", _to_bytes(logo.quantize(method=Image.Quantize.FASTOCTREE), "PNG", optimize=True)
 
 
+def _is_too_light(logo: Image.Image) -> bool:
+    """Whether most of a transparent logo would vanish on white, where pages, mails and PDFs show it."""
+    return _contrast(logo, "white") < _VISIBLE_CONTRAST_SHARE * _contrast(logo, _DARK_BACKGROUND)
+
+
+def _contrast(logo: Image.Image, background: str) -> float:
+    """Return the total strength of the logo's edges on this background."""
+    grey = _flatten(ImageOps.expand(logo, 2), background).convert("L")
+    edges = ImageOps.crop(grey.filter(ImageFilter.FIND_EDGES), 1)  # the filter skips the outermost pixels
+    return ImageStat.Stat(edges).sum[0]
+
+
+def _on_dark_background(logo: Image.Image) -> Image.Image:
+    """Return the logo on a dark rectangle of the same size, with a margin."""
+    with_margin = ImageOps.expand(logo, round(_LOGO_MARGIN_SHARE * min(logo.size)))
+    return _flatten(ImageOps.pad(with_margin, logo.size), _DARK_BACKGROUND)
+
+
+def _flatten(image: Image.Image, background: str) -> Image.Image:
+    return Image.alpha_composite(Image.new("RGBA", image.size, background), image).convert("RGB")
+
+
 def _photo_bytes(picture: Image.Image) -> tuple[str, bytes]:
-    """Encode as JPEG, which all messengers show. Transparent areas become white."""
+    """Encode as JPEG, which all messengers show. Transparent areas become white, or dark behind light art."""
     if picture.mode == "RGBA":
-        background = Image.new("RGBA", picture.size, "white")
-        picture = Image.alpha_composite(background, picture).convert("RGB")
+        picture = _flatten(picture, _DARK_BACKGROUND if _is_too_light(picture) else "white")
     return "jpg", _to_bytes(picture, "JPEG", quality=_PHOTO_QUALITY, optimize=True, progressive=True)
 
 

@@ -113,7 +113,8 @@ class ImageOperations:
         "Upload a logo or a picture",
         WEBSITE,
         "JPEG, PNG, HEIC, AVIF, WebP, TIFF, GIF or BMP. It is scaled down, converted to sRGB and loses its "
-        "metadata. It can have 64 MiB and 210 megapixels (WebP and AVIF: 65).",
+        "metadata. It can have 64 MiB and 210 megapixels (WebP and AVIF: 65). An image that nothing uses is "
+        "kept for at least a day.",
         scope=Scope.WRITE,
         upload_max_bytes=limits.IMAGE_MAX_BYTES,
         replay="upload",
@@ -137,8 +138,8 @@ class ImageOperations:
         raw = await request.file(limits.IMAGE_MAX_BYTES)
         extension, width, height, content = await self._encode(raw, use)
         name = f"{hashlib.sha256(content).hexdigest()[:24]}-{width}x{height}.{extension}"
-        await self._evict_unused(organizer, name)
         now_ms = self._clock.now_ms()
+        await self._make_room(organizer, name, now_ms)
         await self._records.add(self._records.new(organizer, name, content, now_ms))
         url = self._settings.current.base_url + image_path(organizer, name)
         return created_response(ImageOut(name, url, width, height), url)
@@ -198,34 +199,39 @@ class ImageOperations:
             extension, width, height = header_fields
             return extension, int(width), int(height), output.read()
 
-    async def _evict_unused(self, organizer: str, new_name: str) -> None:
-        """If the quota is reached, delete the oldest image that no branding uses. Other unused images stay,
-        because sent mails may still show them."""
-        names = await self._names_within_quota(organizer)
-        if len(names) < limits.LOGOS_PER_ORGANIZER_MAX:
-            return
-        used = await self._brandings.images(organizer)
-        for name in reversed(names):
-            if name not in used and name != new_name:
-                await self._records.remove(organizer, name)
-                return
+    async def _make_room(self, organizer: str, new_name: str, now_ms: int) -> None:
+        """Delete the oldest unused images beyond the quota. Others stay, because sent mails may show them.
 
-    async def _names_within_quota(self, organizer: str) -> list[str]:
-        """Return the names of the images that count towards the quota, the newest first.
-
-        Logos on invoices do not count: they are kept as long as the invoices. The record of an invoice's
-        encryption key has the logo's path in its indexed field `about`, which is how such logos are found.
-        Pictures on the speaker and sponsor cards of event pages do not count either.
+        A fresh upload is never deleted. Raises `Problem` if too many of them are still unused.
         """
-        names = list[str]()
+        uploaded_ms = await self._upload_times(organizer)
+        if len(uploaded_ms) < limits.LOGOS_PER_ORGANIZER_MAX and new_name not in uploaded_ms:
+            return
+        # The pictures on speaker and sponsor cards do not count towards the quota.
+        counted = uploaded_ms.keys() - await self._presentations.images(organizer)
+        unused = sorted(counted - await self._brandings.images(organizer), key=uploaded_ms.__getitem__)
+        if new_name in unused:
+            # The caller stores the image again, which makes it fresh.
+            await self._records.remove(organizer, new_name)
+            unused.remove(new_name)
+        stale = [name for name in unused if uploaded_ms[name] + limits.IMAGE_FRESH_MS <= now_ms]
+        if len(unused) - len(stale) >= limits.FRESH_IMAGES_MAX:
+            wait_ms = uploaded_ms[unused[len(stale)]] + limits.IMAGE_FRESH_MS - now_ms
+            raise Problem("too_many_requests").retry_after(wait_ms // 1000 + 1)
+        excess = len(counted | {new_name}) - limits.LOGOS_PER_ORGANIZER_MAX
+        for name in stale[: max(0, excess)]:
+            await self._records.remove(organizer, name)
+
+    async def _upload_times(self, organizer: str) -> dict[str, int]:
+        """Return when each of the organizer's images was uploaded, by name.
+
+        Logos on invoices are left out: they are kept as long as the invoices. The record of an invoice's
+        encryption key has the logo's path in its indexed field `about`, which is how such logos are found.
+        """
+        uploaded_ms = dict[str, int]()
         async for page in self._records.pages(organizer, size=limits.LOGOS_PER_ORGANIZER_MAX):
-            paths = {image_path(organizer, record.id): record.id for record in page}
-            on_invoices = {
-                invoice_key.document.about
-                for invoice_key in await self._invoice_keys.latest(organizer, list(paths))
-            }
-            names += [name for path, name in paths.items() if path not in on_invoices]
-        if len(names) < limits.LOGOS_PER_ORGANIZER_MAX:
-            return names
-        on_cards = await self._presentations.images(organizer)
-        return [name for name in names if name not in on_cards]
+            by_path = {image_path(organizer, record.id): record.document for record in page}
+            for invoice_key in await self._invoice_keys.latest(organizer, list(by_path)):
+                del by_path[invoice_key.document.about]
+            uploaded_ms |= {image.id: image.created_ms for image in by_path.values()}
+        return uploaded_ms

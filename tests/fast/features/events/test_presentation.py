@@ -296,6 +296,7 @@ async def test_faults_name_their_fields_and_change_nothing():
 
 async def test_pictures_on_cards_are_kept_and_leave_room_for_uploads(monkeypatch):
     monkeypatch.setattr(limits, "LOGOS_PER_ORGANIZER_MAX", 2)
+    monkeypatch.setattr(limits, "IMAGE_FRESH_MS", 0)
     async with running_platform() as platform:
         event = await open_event_client(platform, MEETUP)
         images = []

@@ -6,11 +6,14 @@ colour to light and dark mode.
 
 from __future__ import annotations
 
+import asyncio
 import re
 
 import pytest
 
 from tests.support.organizers.images import image
+from tests.support.outages import in_simulated_time
+from tests.support.payments.restores import restorable_shop
 from tests.support.platform import order_body, running_platform
 from veltrix.domain import limits
 from veltrix.domain.colours import contrast, shades_of
@@ -26,11 +29,12 @@ BRANDING = {
 }
 
 
-async def test_logo_limit_evicts_the_oldest_unused_images():
+async def test_logo_limit_evicts_the_oldest_unused_images(monkeypatch):
     """Two images too many are uploaded.
 
     The first is in use as the logo, so the second and third are evicted.
     """
+    monkeypatch.setattr(limits, "IMAGE_FRESH_MS", 0)
     async with running_platform() as platform:
         image_ids = []
         for width in range(1, limits.LOGOS_PER_ORGANIZER_MAX + 3):
@@ -44,6 +48,32 @@ async def test_logo_limit_evicts_the_oldest_unused_images():
             (await platform.public.get(f"/images/acme/{image_id}")).status_code for image_id in image_ids
         ]
         assert statuses == [200, 404, 404, *[200] * (len(image_ids) - 3)]
+
+
+@in_simulated_time
+async def test_fresh_uploads_are_kept_until_they_can_be_used(monkeypatch):
+    """An image is named by its width here. Uploading it again makes it fresh again."""
+    monkeypatch.setattr(limits, "LOGOS_PER_ORGANIZER_MAX", 2)
+    monkeypatch.setattr(limits, "FRESH_IMAGES_MAX", 4)
+    async with restorable_shop() as shop:
+        platform, urls = shop.platform, {}
+
+        async def upload(width):
+            response = await platform.organizer.post(
+                "/v1/images", content=image("PNG", (width, 9)), headers={"content-type": "image/png"}
+            )
+            if response.is_success:
+                urls[width] = response.json()["url"]
+            return response.status_code
+
+        async def kept():
+            return [width for width, url in urls.items() if (await platform.public.get(url)).is_success]
+
+        assert [await upload(width) for width in (1, 2, 3, 4, 5, 4)] == [201, 201, 201, 201, 429, 201]
+        assert await kept() == [1, 2, 3, 4]
+        asyncio.get_running_loop().now_s += limits.IMAGE_FRESH_MS / 1000 + 1
+        assert [await upload(width) for width in (1, 5, 6)] == [201] * 3
+        assert await kept() == [1, 5, 6]
 
 
 async def test_public_pages_show_escaped_branding_with_event_overrides():

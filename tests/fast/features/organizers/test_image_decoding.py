@@ -9,7 +9,7 @@ from io import BytesIO
 from pathlib import Path
 
 import pytest
-from PIL import Image, ImageCms, ImageOps
+from PIL import Image, ImageCms, ImageDraw, ImageOps
 
 from veltrix.features.organizers.image_encoding import encode_logo, encode_picture
 
@@ -134,3 +134,31 @@ def test_every_pixel_mode_keeps_its_colour(mode, colour, image_format, options, 
     logo = reencode(content, encode_logo).convert("RGBA")
     assert logo.size == (577, 200)  # scaled down to the maximum logo height
     assert logo.getpixel((0, 0)) == logo.getpixel((576, 199)) == pytest.approx(expected, abs=4)
+
+
+def wordmark(text_colour, background=(0, 0, 0, 0)):
+    """Return a logo with a red dot beside a name."""
+    logo = Image.new("RGBA", (900, 240), background)
+    draw = ImageDraw.Draw(logo)
+    draw.ellipse((10, 40, 170, 200), "red")
+    draw.text((200, 50), "Acme Works", text_colour, font_size=120)
+    return image_bytes(logo, "PNG")
+
+
+@pytest.mark.parametrize("encode", [encode_logo, encode_picture])
+def test_white_lettering_gets_a_dark_background(encode):
+    stored = reencode(wordmark("white"), encode).convert("RGBA")
+    assert stored.getpixel((0, 0)) == pytest.approx((26, 27, 37, 255), abs=4)
+    assert stored.convert("L").getextrema()[1] > 240
+
+
+@pytest.mark.parametrize("text_colour", ["black", "darkorange", "grey"])
+def test_other_logos_stay_transparent(text_colour):
+    assert reencode(wordmark(text_colour), encode_logo).getpixel((0, 0))[3] == 0
+
+
+@pytest.mark.parametrize("mode", ["RGB", "RGBA"])
+def test_a_small_photo_is_stored_as_jpeg_and_a_drawing_as_png(mode):
+    photo = Image.merge("RGB", [Image.effect_noise((200, 200), sigma) for sigma in (4, 5, 6)])
+    assert reencode(image_bytes(photo.convert(mode), "PNG"), encode_logo).format == "JPEG"
+    assert reencode(wordmark("black", "white"), encode_logo).format == "PNG"

@@ -34,6 +34,7 @@ async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
     The old logo is kept, despite the limit on logos, until the invoice's key is destroyed.
     """
     monkeypatch.setattr(limits, "LOGOS_PER_ORGANIZER_MAX", 1)
+    monkeypatch.setattr(limits, "IMAGE_FRESH_MS", 0)
     async with invoicing_platform() as (platform, event):
         base = platform.service.foundation
         logo = await set_branding(platform, "#aa0000")

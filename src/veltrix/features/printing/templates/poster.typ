@@ -1,7 +1,9 @@
 
 // A page to hang up: the event, and its QR code.
 #set page(paper: "a4", margin: 0mm)
-#place(image(bytes(data.picture), format: if type(data.picture) == str { "svg" } else { auto }, width: 100%, height: 100mm, fit: "cover"))
+// A drawn cover fills its area. An uploaded picture is shown whole, because it may have text.
+#let style = if type(data.picture) == str { (format: "svg", fit: "cover") } else { (fit: "contain") }
+#place(image(bytes(data.picture), width: 100%, height: 100mm, ..style))
 #set par(leading: 0.15em)
 #let part(string, height, largest, weight: "regular") = block(
   width: 174mm, below: 5mm, fitted(string, 174mm, height, largest, weight: weight),
