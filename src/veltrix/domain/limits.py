@@ -364,6 +364,8 @@ RECENT_EVENTS: Final = 100  # past events on a menu's page, and whose typed code
 TASK_CASES_MAX: Final = 500  # case ids stored per task
 TASK_WATCHED_MS: Final = RESCHEDULE_AFTER_END_MS + DAY_MS  # how long the task list reads an ended event
 TASK_PAUSE_MAX_MS: Final = 300_000
+ORDER_MAILS_AT_ONCE: Final = 5  # mails to a member about new orders, before summaries begin
+ORDER_MAIL_GAP_MS: Final = 900_000  # between those summaries
 
 # -- imports and spreadsheets --------------------------------------------------------------------
 IMPORT_MAX_BYTES: Final = 64 * 1024 * 1024

@@ -391,6 +391,7 @@ class NoticeKind(StrEnum):
     LOW_BOOKINGS = "low_bookings", _LETTER
     TASKS = "tasks", _LETTER
     DAILY_SUMMARY = "daily_summary", _LETTER
+    NEW_ORDERS = "new_orders", _LETTER
     ACCOUNT_TEST = "account_test", _LETTER
 
 

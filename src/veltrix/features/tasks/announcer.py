@@ -23,7 +23,7 @@ from veltrix.foundation.records.record_webhooks import RecordWebhooks
 from veltrix.ports.access import ApiKey
 from veltrix.ports.members import Member
 
-_NEWS_LINES_MAX: Final = 50  # tasks or events in a mail or webhook
+NEWS_LINES_MAX: Final = 50  # tasks or events in a mail or webhook
 
 
 class Subscriber(NamedTuple):
@@ -36,6 +36,7 @@ class Subscriber(NamedTuple):
     """The member's chosen language; empty if they have not chosen one."""
     wants_tasks: bool
     wants_summary: bool
+    wants_orders: bool
 
 
 class Team(Protocol):
@@ -107,10 +108,11 @@ class NewsAnnouncer:
         """Queue the webhooks and mails for this news. Idempotent."""
         url = f"{self.settings.current.base_url}/console"
         if news.tasks:
-            data = ChangeData(organizer, tasks=self._public_tasks(news.tasks, listing, _formatter(news)))
+            fmt = news_formatter("", news.language, news.at_ms)
+            data = ChangeData(organizer, tasks=self._public_tasks(news.tasks, listing, fmt))
             await self.webhooks.queue(ChangeKind.TASKS_WAITING, organizer, str(news.at_ms), data)
         for subscriber in await self.team.subscribers(organizer):
-            fmt = _formatter(news, subscriber.language)
+            fmt = news_formatter(subscriber.language, news.language, news.at_ms)
             key = subscriber.key
             if subscriber.wants_tasks and (tasks := _tasks_to_mail(news.tasks, key)):
                 mail = TasksMail(fmt.language, url, self._public_tasks(tasks, listing, fmt), len(tasks))
@@ -121,7 +123,7 @@ class NewsAnnouncer:
                 if key.can_access_event(sale.event) and sale.event in listing.views
             ]
             if subscriber.wants_summary and sales:
-                lines = [sale_line(sale, listing, fmt) for sale in sales[:_NEWS_LINES_MAX]]
+                lines = [sale_line(sale, listing, fmt) for sale in sales[:NEWS_LINES_MAX]]
                 tickets = sum(sale.tickets for sale in sales)
                 summary = SummaryMail(
                     fmt.language, url, lines, tickets, len(_tasks_to_mail(listing.tasks, key))
@@ -131,7 +133,7 @@ class NewsAnnouncer:
     def _public_tasks(self, tasks: list[Task], listing: TaskListing, fmt: Formatter) -> list[PublicTask]:
         return [
             public_task(task, listing.views.get(task.event), fmt, self.settings.current.base_url)
-            for task in tasks[:_NEWS_LINES_MAX]
+            for task in tasks[:NEWS_LINES_MAX]
         ]
 
 
@@ -139,10 +141,9 @@ def _tasks_to_mail(tasks: list[Task], key: ApiKey) -> list[Task]:
     return [task for task in tasks if task.kind.spec.notify is Notify.ALWAYS and task.is_visible(key)]
 
 
-def _formatter(news: News, language: str = "") -> Formatter:
-    return Formatter(
-        language_of(language, news.language, among=CONSOLE_LANGUAGES), news.at_ms, read_later=True
-    )
+def news_formatter(chosen_language: str, default_language: str, at_ms: int) -> Formatter:
+    language = language_of(chosen_language, default_language, among=CONSOLE_LANGUAGES)
+    return Formatter(language, at_ms, read_later=True)
 
 
 def sale_line(sale: Sale, listing: TaskListing, fmt: Formatter) -> SaleLine:

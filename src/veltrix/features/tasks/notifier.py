@@ -22,6 +22,7 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.features.tasks.announcer import News, NewsAnnouncer
 from veltrix.features.tasks.news import NotificationState
+from veltrix.features.tasks.order_mails import OrderMails
 from veltrix.features.tasks.task_list import TaskList
 from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.foundation.records.store import Record, RecordStore
@@ -51,12 +52,19 @@ class _ReviewState(msgspec.Struct):
 
 class TaskNotifier:
     def __init__(
-        self, ports: Ports, signer: Signer, tasks: TaskList, announcer: NewsAnnouncer, jobs: JobRunner
+        self,
+        ports: Ports,
+        signer: Signer,
+        tasks: TaskList,
+        announcer: NewsAnnouncer,
+        order_mails: OrderMails,
+        jobs: JobRunner,
     ) -> None:
         self._queries = ports.queries
         self._clock = ports.clock
         self._tasks = tasks
         self._announcer = announcer
+        self._order_mails = order_mails
         self._jobs = jobs
         self._reviews = RecordStore(ports.documents, signer, ports.entropy, "task_review", _ReviewState)
         self._due_ms: dict[str, int] = {}
@@ -111,6 +119,7 @@ class TaskNotifier:
         organizer = record.id
         review = record.value
         began_s = self._clock.monotonic_s()
+        await self._order_mails.send_due(organizer)
         has_recipients = await self._announcer.has_recipients(organizer)
         # With nobody to notify, a review only serves to refresh stored snapshots of the task list.
         if not has_recipients and not await self._tasks.has_snapshots(organizer):

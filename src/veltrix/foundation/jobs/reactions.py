@@ -48,6 +48,7 @@ class ReactionName(StrEnum):
     NEW_RULES = "new_rules"
     CODE_REPAIRS = "code_repairs"
     CONSENTS = "consents"
+    ORDER_MAILS = "order_mails"
 
 
 class Backlog(msgspec.Struct):
@@ -174,6 +175,32 @@ class Reaction(FactReader[_Subject]):
 
     async def _reset(self, partition: int, cursor: Cursor) -> None:
         await self._records.move_cursor(self.name, partition, cursor, Cursor())
+
+
+class BatchReaction(Reaction[_Subject]):
+    """Calls `react` once per organizer with the subjects of a page of facts, in the order of the facts.
+
+    A failure repeats the page, so `react` may fail only because storage does.
+    """
+
+    def __init__(
+        self,
+        name: ReactionName,
+        store: ReactionStore,
+        subject_of: Callable[[NumberedFact], _Subject | None],
+        react: Callable[[str, Sequence[_Subject]], Awaitable[None]],
+        delay_s: float,
+    ) -> None:
+        super().__init__(name, store, subject_of, lambda organizer, one: react(organizer, [one]), delay_s)
+        self._react_to_all = react
+
+    async def react_or_postpone(self, facts: Sequence[NumberedFact]) -> None:
+        by_organizer: dict[str, list[_Subject]] = {}
+        for numbered in facts:
+            if subject := self._subject_of(numbered):
+                by_organizer.setdefault(numbered.fact.organizer, []).append(subject)
+        for organizer, subjects in by_organizer.items():
+            await self._react_to_all(organizer, subjects)
 
 
 class Backlogs:

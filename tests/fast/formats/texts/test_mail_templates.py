@@ -29,6 +29,7 @@ from veltrix.features.series import update_mails
 from veltrix.features.series.bookings import mail_values as booking
 from veltrix.features.series.bookings.email_sync import AddressCorrectedMail
 from veltrix.features.tasks.announcer import SaleLine, SummaryMail, TasksMail
+from veltrix.features.tasks.order_mails import NewOrdersMail, OrderLine
 from veltrix.formats.encoding.change_webhooks import PublicTask
 from veltrix.formats.encoding.encryption import Person
 from veltrix.formats.formatting import mail_environment
@@ -170,6 +171,8 @@ DIRECT_MAIL_EXAMPLES = [
         )
         for total in (1, 2)
     ),
+    NewOrdersMail("en", URL, URL, [OrderLine(URL, TITLE, "2 × Regular", "€50", unpaid=1)], orders=1),
+    NewOrdersMail("en", URL, URL, [OrderLine(URL, TITLE, "2 × Regular", "", unpaid=0)] * 2, orders=4),
     SummaryMail(
         "en",
         URL,

@@ -85,7 +85,7 @@ OTHER_PLACES_BY_REASON = {
         note online_payment outdated-translation pass_sale passkey-answer paying-account payment-answer
         payment-dismissed payment-question payment_account_ids payment_problem postponement_repair
         practice_payment presentation print-design provider_comparison provider_row provider_statement
-        reaction_backlog reaction_cursor refund-account refund-file refund-unsent repaired_vat
+        order_mails reaction_backlog reaction_cursor refund-account refund-file refund-unsent repaired_vat
         consent_check unseen_consents name_expiry expiry_entries expiry_erasure series_archive
         returned-account series series-owner series-slug series_repair settled_payment stall statement_time
         task_review task_snapshots turn unaccounted_payment upload vat_correction vat_repair waiting_refund

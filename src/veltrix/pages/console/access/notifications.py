@@ -1,4 +1,4 @@
-"""Team members' subscriptions to mails about open tasks and sales, and the dialog that edits them."""
+"""Team members' subscriptions to mails about tasks, sales and orders, and the dialog that edits them."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from veltrix.ports.members import Member, Role
 
 @dataclass(frozen=True)
 class Subscribers:
-    """Finds the members who subscribed to task or summary mails, and sends mails to them."""
+    """Finds the members who subscribed to any mails, and sends mails to them."""
 
     sign_ins: SignIns
     mails: SignInMails
@@ -36,12 +36,11 @@ class Subscribers:
             if await self.suspensions.has(organizer, member.id):
                 continue
             preferences = self.sign_ins.notifications(member)
-            if member.address and member.role is not Role.DOOR and (preferences.tasks or preferences.summary):
+            wanted = preferences.tasks, preferences.summary, bool(preferences.orders)
+            if member.address and member.role is not Role.DOOR and any(wanted):
                 # The member's permissions as an API key, including the occurrences of their series.
                 key = key_of(await self.sign_ins.with_occurrence_access(member))
-                subscribers.append(
-                    Subscriber(member, key, preferences.language, preferences.tasks, preferences.summary)
-                )
+                subscribers.append(Subscriber(member, key, preferences.language, *wanted))
         return subscribers
 
     async def send_mail(self, member: Member, mail: DirectMail, dedup_key: str) -> None:
@@ -57,7 +56,12 @@ class NotificationPages(PageGroup):
     @console_form("/account/notifications", "saveNotifications", Scope.READ)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         sign_ins = self.console.sign_ins
-        preferences = Notifications(bool(fields.get("tasks")), bool(fields.get("summary")), visitor.language)
+        preferences = Notifications(
+            bool(fields.get("tasks")),
+            bool(fields.get("summary")),
+            visitor.language,
+            bool(fields.get("orders")),
+        )
         # Reload the member: `visitor.member.events` also lists series occurrences, which must not be saved.
         if member := await sign_ins.members.member(visitor.member.id):
             await sign_ins.members.save(sign_ins.with_notifications(member, preferences))

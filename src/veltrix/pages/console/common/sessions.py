@@ -66,6 +66,7 @@ class Notifications(msgspec.Struct, forbid_unknown_fields=True):
     tasks: bool
     summary: bool
     language: Annotated[str, msgspec.Meta(max_length=35)] = ""
+    orders: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class Profile(msgspec.Struct, omit_defaults=True):
@@ -74,7 +75,9 @@ class Profile(msgspec.Struct, omit_defaults=True):
     name: str = ""
     email: str = ""
     notifications: Notifications | None = None
-    """The member's mail preferences; None if never set. New owners start with all mails enabled."""
+    """The member's mail preferences; None if never set. New owners start with tasks and the summary."""
+    wants_orders: bool = False
+    """`Notifications.orders`, stored apart because release 1.2.0 refuses unknown fields there."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,14 +150,17 @@ class SignIns:
         return msgspec.json.decode(decrypted, type=Profile)
 
     def notifications(self, member: Member) -> Notifications:
-        return self.profile(member).notifications or Notifications(
-            tasks=member.role is Role.OWNER, summary=False
-        )
+        profile = self.profile(member)
+        preferences = profile.notifications or Notifications(tasks=member.role is Role.OWNER, summary=False)
+        return msgspec.structs.replace(preferences, orders=profile.wants_orders)
 
     def with_notifications(self, member: Member, preferences: Notifications) -> Member:
-        return self.with_profile(
-            member, msgspec.structs.replace(self.profile(member), notifications=preferences)
-        )
+        """Return a copy of the member with these preferences. If `orders` is unset, it stays as it is."""
+        profile = self.profile(member)
+        profile.notifications = msgspec.structs.replace(preferences, orders=msgspec.UNSET)
+        if preferences.orders is not msgspec.UNSET:
+            profile.wants_orders = preferences.orders
+        return self.with_profile(member, profile)
 
     def address_hash(self, email: str) -> str:
         """Return the keyed hash under which an e-mail address is looked up; empty for a missing or invalid
