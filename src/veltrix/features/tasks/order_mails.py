@@ -120,8 +120,10 @@ class NewOrdersMail(DirectMail):
 
 
 class OrderMails:
+    """Without the console, there is no `team`, and the reaction only moves its cursors."""
+
     def __init__(
-        self, reactions: ReactionStore, signer: Signer, settings: LiveSettings, team: Team, tasks: TaskList
+        self, reactions: ReactionStore, signer: Signer, settings: LiveSettings, team: Team | None, tasks: TaskList
     ) -> None:
         ports = reactions.ports
         self._clock = ports.clock
@@ -134,7 +136,8 @@ class OrderMails:
         self.reaction = BatchReaction(ReactionName.ORDER_MAILS, reactions, _new_order, self._add, _GATHER_S)
 
     async def _subscribers(self, organizer: str) -> list[Subscriber]:
-        return [each for each in await self._team.subscribers(organizer) if each.wants_orders]
+        subscribers = await self._team.subscribers(organizer) if self._team else []
+        return [subscriber for subscriber in subscribers if subscriber.wants_orders]
 
     async def _add(self, organizer: str, orders: Sequence[_NewOrder]) -> None:
         now_ms = self._clock.now_ms()
@@ -170,6 +173,7 @@ class OrderMails:
         await self._outboxes.update(organizer, organizer, without_mail, sending_ms)
 
     async def _send(self, organizer: str, by_event: dict[str, _EventOrders], at_ms: int) -> None:
+        assert self._team is not None, "only the console's task review sends mails"
         console = f"{self._settings.current.base_url}/console"
         specs = {event: view.event.spec for event in by_event if (view := await self._queries.event(event))}
         for subscriber in await self._subscribers(organizer):

@@ -213,7 +213,7 @@ async def test_members_are_notified_only_if_opted_in_and_authorized():
             await member(shop, role)
         ids = {row["role"]: row["id"] for row in (await shop.get("/v1/members"))["items"]}
         for role, is_on in (("owner", False), ("manager", True), ("door", True)):
-            preferences = {"tasks": is_on, "summary": is_on, "language": "de"}
+            preferences = {"tasks": is_on, "summary": is_on, "orders": False, "language": "de"}
             changed = await api.patch(f"/v1/members/{ids[role]}", json={"notifications": preferences})
             assert changed.json()["notifications"] == preferences
         await advance_to_task_review()

@@ -58,7 +58,7 @@ def all_reactions(base: Foundation, features: Features) -> list[Reaction[Any]]:
         base.billing.reconciler.reaction,
         base.billing.cancelled_events.reaction,
         base.billing.vat_corrections.reaction,
-        *features.tasks.reactions,
+        features.tasks.order_mails.reaction,
         Reaction(ReactionName.NEW_RULES, base.stores.reactions, _adoption_in, resume_under_new_rules),
     ]
 

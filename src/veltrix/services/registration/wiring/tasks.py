@@ -6,8 +6,6 @@ mail, and one for each event. `TaskList` combines their results.
 
 from __future__ import annotations
 
-from typing import Any
-
 from veltrix.features.door.access import DoorAccess
 from veltrix.features.invoices.issuer import InvoiceDetailsOperations
 from veltrix.features.messaging.bounce_inboxes import BounceInboxes
@@ -26,7 +24,6 @@ from veltrix.features.tasks.order_mails import OrderMails
 from veltrix.features.tasks.organization_tasks import OrganizationTaskFinder
 from veltrix.features.tasks.task_list import TaskList
 from veltrix.features.tasks.watched_events import WatchedEvents
-from veltrix.foundation.jobs.reactions import Reaction
 from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.services.registration.wiring.console import Console
 from veltrix.services.registration.wiring.foundation import Foundation
@@ -90,12 +87,9 @@ class TaskParts:
         self.operations = TaskOperations(
             ports, base.settings, self.list, base.people, stores.invitations, stores.series
         )
+        team = None if console is None else console.subscribers
+        self.order_mails = OrderMails(stores.reactions, base.signer, base.settings, team, self.list)
         self.notifier = None
-        self.reactions: list[Reaction[Any]] = []
-        if console is not None:
-            announcer = NewsAnnouncer(base.settings, console.subscribers, base.record_webhooks)
-            order_mails = OrderMails(
-                stores.reactions, base.signer, base.settings, console.subscribers, self.list
-            )
-            self.reactions.append(order_mails.reaction)
-            self.notifier = TaskNotifier(ports, base.signer, self.list, announcer, order_mails, jobs)
+        if team is not None:
+            announcer = NewsAnnouncer(base.settings, team, base.record_webhooks)
+            self.notifier = TaskNotifier(ports, base.signer, self.list, announcer, self.order_mails, jobs)
