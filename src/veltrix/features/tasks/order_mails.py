@@ -123,7 +123,12 @@ class OrderMails:
     """Without the console, there is no `team`, and the reaction only moves its cursors."""
 
     def __init__(
-        self, reactions: ReactionStore, signer: Signer, settings: LiveSettings, team: Team | None, tasks: TaskList
+        self,
+        reactions: ReactionStore,
+        signer: Signer,
+        settings: LiveSettings,
+        team: Team | None,
+        tasks: TaskList,
     ) -> None:
         ports = reactions.ports
         self._clock = ports.clock
@@ -204,8 +209,7 @@ def _new_order(numbered: NumberedFact) -> _NewOrder | None:
     fact, order = numbered.fact, numbered.fact.registration
     if fact.kind not in _SEATING_FACTS or fact.reason == DATE_CHANGED or order is None or not _is_new(order):
         return None
-    # A group ticket counts once.
-    ticket_types = tuple(item.ticket_type for item in order.items if item.active and not item.part_of)
+    ticket_types = tuple(unit.ticket_type for unit in order.priced_units())
     position = numbered.log_time_ms, numbered.seq
     is_unpaid = order.status is RegistrationStatus.HELD
     return _NewOrder(

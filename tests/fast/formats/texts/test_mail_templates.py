@@ -172,7 +172,13 @@ DIRECT_MAIL_EXAMPLES = [
         for total in (1, 2)
     ),
     NewOrdersMail("en", URL, URL, [OrderLine(URL, TITLE, "2 × Regular", "€50", unpaid=1)], orders=1),
-    NewOrdersMail("en", URL, URL, [OrderLine("https://example.org/people", TITLE, "2 × Regular", "", unpaid=0)] * 2, orders=4),
+    NewOrdersMail(
+        "en",
+        URL,
+        URL,
+        [OrderLine("https://example.org/people", TITLE, "2 × Regular", "", unpaid=0)] * 2,
+        orders=4,
+    ),
     SummaryMail(
         "en",
         URL,
