@@ -120,10 +120,10 @@ pictures: $(DEV)
 provisioning: $(DEV)
 	@$(BIN)/python -m scripts.provisioning deploy $(RUNBOOKS)
 
-# Resolve the dependencies again (UPGRADE=1: to the newest versions).
+# Resolve the dependencies again (UPGRADE=1: to the newest versions; SOME="typer uvicorn": only these).
 # The lock files have hashes and no hosts, so they install the same files from any mirror.
 lock:
-	@sh scripts/lock.sh $(if $(UPGRADE),--upgrade)
+	@sh scripts/lock.sh $(if $(UPGRADE),--upgrade) $(addprefix --upgrade-package ,$(SOME))
 
 ##@ Test
 .PHONY: test test-extended test-full test-tools simulate stories test-quick test-fast test-monitoring test-outages \

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prints the path of a Python 3.11 to 3.14 that can make a virtual environment, or says how to get one.
+# Prints the path of a Python 3.11 to 3.15 that can make a virtual environment, or says how to get one.
 # Each candidate is run, not just looked up: a pyenv shim exists for versions that are not selected, and
 # some distributions ship a Python without venv. Packaged builds come first, because they are optimized and
 # pyenv's by default are not: our tests take a third less time.
@@ -7,7 +7,7 @@ set -u
 
 probe='
 import sys
-if not (3, 11) <= sys.version_info[:2] <= (3, 14):
+if not (3, 11) <= sys.version_info[:2] <= (3, 15):
     sys.exit("is Python %d.%d" % sys.version_info[:2])
 import ensurepip, sqlite3, ssl, venv
 print(sys.executable)
@@ -32,16 +32,16 @@ if [ -n "${PYTHON:-}" ]; then
 fi
 
 for folder in /opt/homebrew/bin/ /usr/local/bin/ /usr/bin/ ""; do
-    for name in python3.13 python3.12 python3.11 python3.14 python3 python; do
+    for name in python3.13 python3.12 python3.11 python3.14 python3.15 python3 python; do
         try "$folder$name"
     done
 done
-for path in "${PYENV_ROOT:-${HOME:-}/.pyenv}"/versions/3.1[1234].*/bin/python; do
+for path in "${PYENV_ROOT:-${HOME:-}/.pyenv}"/versions/3.1[1-5].*/bin/python; do
     try "$path"
 done
 
 cat >&2 <<END
-Veltrix needs Python 3.11, 3.12, 3.13 or 3.14 with venv, ssl and sqlite3. None was found.
+Veltrix needs Python 3.11 to 3.15 with venv, ssl and sqlite3. None was found.
 Tried:${tried:- nothing that exists}
 
 How to get one:

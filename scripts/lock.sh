@@ -1,5 +1,5 @@
 #!/bin/sh
-# Resolves the locks for Python 3.11 to 3.14 on every platform, with hashes: requirements.lock (what runs),
+# Resolves the locks for Python 3.11 to 3.15 on every platform, with hashes: requirements.lock (what runs),
 # requirements-image.lock (also in a cluster), requirements-dev.lock (what develops it),
 # requirements-release.lock (what builds releases) and requirements-patroni.lock.
 # The result must not say where packages come from: that is the business of whoever installs them.

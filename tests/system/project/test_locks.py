@@ -21,7 +21,7 @@ def resolve_wheels(lock, platform, python, target):
 
 @pytest.mark.alike(every=5)
 @pytest.mark.parametrize("platform", PLATFORMS)
-@pytest.mark.parametrize("python", ["3.11", "3.12", "3.13", "3.14"])
+@pytest.mark.parametrize("python", ["3.11", "3.12", "3.13", "3.14", "3.15"])
 @pytest.mark.parametrize("lock", ["requirements.lock", "requirements-image.lock"])
 def test_every_package_has_a_wheel(lock, python, platform, tmp_path):
     """If this fails, replace the package, or hold it back for that platform in pyproject.toml."""
