@@ -15,6 +15,7 @@ from veltrix.adapters.kafka import prepare_topics
 from veltrix.adapters.kafka.settings import MESSAGE_MAX_BYTES, client_config
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.adapters.postgres import Postgres
+from veltrix.adapters.postgres.connections import find_primary
 from veltrix.adapters.postgres.roles import ROLES, create_roles
 from veltrix.app.prepare import prepare
 from veltrix.config import Secret
@@ -83,6 +84,33 @@ async def test_a_pooler_that_shares_sessions_is_refused(engine_tools, postgres_s
             with pytest.raises(Mismatch, match="set its pool_mode to session"):
                 await postgres.check()
         await postgres.close()
+
+
+WAL_FUNCTION = "pg_current_wal_insert_lsn"
+REMOVE_FUNCTION = f"ALTER FUNCTION {WAL_FUNCTION} RENAME TO removed"
+
+
+def refusing_function(condition):
+    """Return the statements that replace the WAL function by one that raises an error, as Aurora's does."""
+    return f"""{REMOVE_FUNCTION}; CREATE FUNCTION pg_catalog.{WAL_FUNCTION}() RETURNS pg_lsn LANGUAGE plpgsql
+        AS $$ BEGIN RAISE {condition} USING MESSAGE = '{WAL_FUNCTION} is off'; END $$"""
+
+
+async def test_a_server_without_the_wal_functions_is_refused_with_that_cause(engine_tools):
+    databases = {
+        "disabled": refusing_function("object_not_in_prerequisite_state"),
+        "unsupported": refusing_function("feature_not_supported"),
+        "missing": REMOVE_FUNCTION,
+        "forbidden": f"REVOKE EXECUTE ON FUNCTION {WAL_FUNCTION} FROM PUBLIC",
+    }
+    with own_postgres(engine_tools) as server:
+        await execute(server, "postgres", "CREATE ROLE customer LOGIN")
+        for database, statements in databases.items():
+            await execute(server, "postgres", f"CREATE DATABASE {database}")
+            await execute(server, database, statements)
+            settings = settings_of(server, "customer", database)
+            with pytest.raises(Mismatch, match=rf"refuses the WAL functions \(.*{WAL_FUNCTION}"):
+                await find_primary(settings, "test", settings.addresses())
 
 
 async def create_managed_topics(settings, log_retention_ms):

@@ -51,6 +51,8 @@ _STATE_WITH_SYSTEM_ID: Final = _SERVER_STATE.format(
     system="(SELECT system_identifier FROM pg_control_system())"
 )
 _STATE_WITHOUT_SYSTEM_ID: Final = _SERVER_STATE.format(system="0")
+_FUNCTION_REFUSED: Final = frozenset({"0A000", "42501", "42883", "55000"})
+"""The SQLSTATEs of a function that is unsupported, forbidden, missing or turned off."""
 
 
 class Recency(NamedTuple):
@@ -270,16 +272,28 @@ async def _require_session_pooling(link: Link, settings: PostgresSettings, sessi
 
 
 async def require_primary(link: Link, min_recency: Recency) -> None:
-    """Raise `NotPrimary` unless the server is a primary of at least `min_recency`."""
+    """Raise `NotPrimary` unless the server is a primary of at least `min_recency`.
+
+    Raises `Mismatch` if the server does not reveal its timeline.
+    """
+    host = f"{link.address[0]}:{link.address[1]}"
     try:
-        row = await link.connection.fetchrow(_STATE_WITH_SYSTEM_ID)
-    except asyncpg.InsufficientPrivilegeError:  # everybody may ask, unless an administrator changed that
-        row = await link.connection.fetchrow(_STATE_WITHOUT_SYSTEM_ID)
+        try:
+            row = await link.connection.fetchrow(_STATE_WITH_SYSTEM_ID)
+        except asyncpg.InsufficientPrivilegeError:  # everybody may ask, unless an administrator changed that
+            row = await link.connection.fetchrow(_STATE_WITHOUT_SYSTEM_ID)
+    except asyncpg.PostgresError as error:
+        if error.sqlstate not in _FUNCTION_REFUSED:
+            raise
+        raise Mismatch(
+            f"{host} refuses the WAL functions ({error.args[0]}), without which Veltrix cannot recognize a "
+            "former primary; allow pg_current_wal_insert_lsn and pg_walfile_name, or use a service that runs "
+            "standard PostgreSQL, unlike Amazon Aurora"
+        ) from error
     assert row is not None
     in_recovery, system, timeline = row
     # PostgreSQL shows the unsigned identifier as a signed number. If unreadable, assume the same system.
     link.recency = Recency(system % 2**64 or min_recency.system, timeline)
-    host = f"{link.address[0]}:{link.address[1]}"
     if in_recovery:
         raise NotPrimary(f"{host} is not the primary")
     if link.recency.system < min_recency.system:
