@@ -15,6 +15,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESSIV
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.formats.encoding.url_tokens import decode_base64url
 from veltrix.foundation.web.problems import Problem
 from veltrix.ports.system import Clock
 
@@ -41,7 +42,7 @@ class SignUpTokens:
     def read(self, token: str) -> SignUp:
         """Raises `Problem` sign_up_link_over for a token that is invalid or has expired."""
         try:
-            content = self._cipher.decrypt(base64.urlsafe_b64decode(token + "=="), None)
+            content = self._cipher.decrypt(decode_base64url(token), None)
         except (ValueError, InvalidTag):
             raise Problem("sign_up_link_over") from None
         sign_up, expires_ms = msgspec.msgpack.decode(content, type=tuple[SignUp, int])

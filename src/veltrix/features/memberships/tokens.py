@@ -19,6 +19,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESSIV
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.formats.encoding.url_tokens import decode_base64url
 from veltrix.formats.formatting.email_addresses import mailbox_of
 from veltrix.ports.system import Clock
 
@@ -50,7 +51,7 @@ class ProofTokens:
     def read(self, organizer: str, token: str) -> ProvenAddress | None:
         """Return the proof in a token; None if it is invalid, expired or for another organizer."""
         try:
-            content = self._cipher.decrypt(base64.urlsafe_b64decode(token + "=="), [organizer.encode()])
+            content = self._cipher.decrypt(decode_base64url(token), [organizer.encode()])
         except (ValueError, InvalidTag):
             return None
         proof = msgspec.msgpack.decode(content, type=ProvenAddress)

@@ -19,6 +19,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.formats.encoding.public_facts import CloudEvent, is_public, public_fact
+from veltrix.formats.encoding.url_tokens import decode_base64url
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.records.restores import RestoreStore
 from veltrix.foundation.web.cursors import page_size
@@ -173,7 +174,7 @@ def decode_feed_cursor(text: str | None) -> FeedPosition:
     try:
         if len(text) > limits.FACTS_CURSOR_MAX_CHARS or not text.isascii():
             raise ValueError(text[:64])
-        raw = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
+        raw = decode_base64url(text, validate=True)
         version, first_partition, *seqs = _decode_leb128(raw)
     except (ValueError, binascii.Error):
         raise Problem("bad_cursor") from None

@@ -17,6 +17,7 @@ from typing import Annotated, TypeVar
 import msgspec
 
 from veltrix.domain import limits
+from veltrix.formats.encoding.url_tokens import decode_base64url
 from veltrix.foundation.web.problems import Problem, invalid_query
 from veltrix.foundation.web.requests import HttpRequest
 
@@ -48,7 +49,7 @@ def parse_cursor(query: dict[str, str], kind: str, owner: str, position_type: ty
     try:
         if len(text) > _CURSOR_MAX_CHARS or not text.isascii():
             raise ValueError(text)
-        raw = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
+        raw = decode_base64url(text, validate=True)
         cursor = _decoder.decode(raw)
     except (ValueError, binascii.Error, msgspec.DecodeError):
         raise Problem("bad_cursor") from None
