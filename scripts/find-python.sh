@@ -6,9 +6,11 @@
 set -u
 
 probe='
-import sys
+import platform, sys
 if not (3, 11) <= sys.version_info[:2] <= (3, 15):
     sys.exit("is Python %d.%d" % sys.version_info[:2])
+if sys.version_info[:2] == (3, 15) and (platform.system(), platform.machine()) != ("Linux", "x86_64"):
+    sys.exit("is Python 3.15, for which py-arkworks-bls12381 has a wheel only on x86-64 Linux")
 import ensurepip, sqlite3, ssl, venv
 print(sys.executable)
 '
@@ -46,7 +48,7 @@ Tried:${tried:- nothing that exists}
 
 How to get one:
   Debian, Ubuntu   sudo apt-get install python3 python3-venv
-  Fedora           sudo dnf install python3
+  Fedora           sudo dnf install python3.13
   macOS            brew install python@3.13
   anywhere         pyenv install 3.13   or   uv python install 3.13
 Or name one yourself: make PYTHON=/path/to/python3.13
