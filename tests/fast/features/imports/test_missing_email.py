@@ -5,6 +5,7 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.imports.files import CAPACITY_100, import_file, preview, registered_people, report_of
 from tests.support.platform import running_platform
+from veltrix.foundation.schemas.personal_data import decrypt_payloads
 
 ACCEPT = "?missing_email=accept"
 GUESTS = "Name,Email\nAnn Lee,ann@example.org\nAnn Lee,\nJan Meyer,-\nJan Meyer,n/a\n"
@@ -86,3 +87,15 @@ async def test_job_refuses_the_option_while_older_processes_may_run():
         upload, refusal = await preview(platform, event, GUESTS.encode(), missing_email=True)
         assert upload["rows_without_email"] == 0
         assert [error["field"] for error in refusal["errors"]] == ["/missing_email"]
+
+
+async def test_only_guests_with_an_address_are_mailed():
+    async with running_platform() as platform:
+        event = await platform.open_event(**CAPACITY_100, categories=[{"key": "std"}])
+        rows, _ = await import_file(platform, event, GUESTS.encode(), query=ACCEPT)
+        orders = [await platform.ledger.registration(row["registration"]) for row in rows]
+        people = await decrypt_payloads(platform.vault, event, [order.payload for order in orders])
+        assert [(person.email, person.quiet) for person in people] == [
+            ("ann@example.org", False),
+            *[("", True)] * 3,
+        ]
