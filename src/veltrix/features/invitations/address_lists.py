@@ -14,6 +14,7 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.features.imports.parsing.column_mapping import HeadingMatcher, guess_fields
 from veltrix.features.imports.parsing.layouts import layout_key
+from veltrix.features.imports.parsing.name_columns import NameGuess
 from veltrix.features.imports.parsing.reader_protocol import ReadOptions
 from veltrix.features.imports.parsing.registration_rows import addresses_in, full_name, last_names_first
 from veltrix.features.invitations.display_names import display_name, is_name, occurs_in
@@ -140,7 +141,7 @@ def _read_table(lines: Sequence[str], matcher: HeadingMatcher) -> Iterator[Paste
         return
     heading, *rows = filter(None, rows)
     samples = [[cell[: limits.EMAIL_MAX_CHARS] for cell in row] for row in rows[:_SAMPLE_ROWS]]
-    fields = guess_fields(matcher, heading[: limits.PASTED_COLUMNS_MAX], samples, names_by_cells=False)
+    fields = guess_fields(matcher, heading[: limits.PASTED_COLUMNS_MAX], samples, NameGuess.NEVER)
     names = [dict(zip(fields, row, strict=False)).get("name", "") for row in samples]
     is_last_first = last_names_first(names)
     extra_address_columns = [

@@ -30,7 +30,11 @@ from veltrix.features.imports.parsing.layouts import (
     recognize_layout,
     status_meaning,
 )
-from veltrix.features.imports.parsing.name_columns import name_column_by_cells, name_columns_by_heading
+from veltrix.features.imports.parsing.name_columns import (
+    NameGuess,
+    name_column_by_cells,
+    name_columns_by_heading,
+)
 from veltrix.features.imports.parsing.reader_protocol import PLACE_FIELDS, ReadOptions
 from veltrix.features.registrations import exported_columns
 from veltrix.foundation.spreadsheets.cells import cell_at, column_index, filled_cells
@@ -378,13 +382,12 @@ def explicit_mapping(header_row: list[str], fields: Mapping[str, str]) -> Column
 
 
 def guess_fields(
-    matcher: HeadingMatcher, header_row: list[str], rows: list[list[str]], *, names_by_cells: bool = True
+    matcher: HeadingMatcher,
+    header_row: list[str],
+    rows: list[list[str]],
+    name_guess: NameGuess = NameGuess.ON_EVIDENCE,
 ) -> list[str | None]:
-    """Guess the field of each column from its heading and cells.
-
-    With `names_by_cells`, a column whose cells look like full names may become the name column although its
-    heading is unknown.
-    """
+    """Guess the field of each column from its heading and cells."""
     header_row = header_row[: limits.SPREADSHEET_COLUMNS_MAX]
     fields = list[str | None]()
     is_free_form = not (exported_columns.is_export(header_row) or recognize_layout(header_row).name)
@@ -423,8 +426,8 @@ def guess_fields(
         fitting = [index for index in unmapped() if most_match(fits, filled_cells(rows, index))]
         if fitting and name not in present_fields(fields):
             fields[fitting[0]] = name
-    if names_by_cells and "name" not in present_fields(fields):
-        name_index = name_column_by_cells(unmapped(), rows, matcher.is_name)
+    if name_guess is not NameGuess.NEVER and "name" not in present_fields(fields):
+        name_index = name_column_by_cells(unmapped(), rows, matcher.is_name, name_guess)
         if name_index is not None:
             fields[name_index] = "name"
     return fields

@@ -26,6 +26,7 @@ from veltrix.features.imports.parsing.column_mapping import (
     guess_fields,
 )
 from veltrix.features.imports.parsing.layouts import Layout, recognize_layout
+from veltrix.features.imports.parsing.name_columns import NameGuess
 from veltrix.features.imports.parsing.reader_protocol import Guess, ParsedRow, ReadOptions, ResultHeader
 from veltrix.features.imports.parsing.registration_rows import ENDED_STATUSES, RowConverter
 from veltrix.features.imports.parsing.ticket_names import TicketNames, ticket_name
@@ -148,7 +149,7 @@ def _detect_fields(
     matcher: HeadingMatcher, heading: list[str], rows: list[list[str]], guess: Guess
 ) -> list[str | None]:
     if guess is Guess.CELLS:
-        return guess_fields(matcher, heading, rows[: limits.IMPORT_GUESS_ROWS])
+        return guess_fields(matcher, heading, rows[: limits.IMPORT_GUESS_ROWS], NameGuess.FIRST_FITTING)
     fields = matcher.fields(heading, rows[:_SAMPLE_ROWS])
     if guess is Guess.NONE and not recognize_layout(heading).name:
         return [None if name in _GUESSED_FIELDS else name for name in fields]

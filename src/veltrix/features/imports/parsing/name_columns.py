@@ -7,6 +7,7 @@ column is proposed, and the organizer chooses.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from enum import Enum, auto
 from typing import Final
 
 from veltrix.features.imports.parsing.column_topics import are_mostly_distinct, most_match
@@ -16,6 +17,16 @@ from veltrix.foundation.spreadsheets.cells import cell_at, filled_cells
 
 _WORD_MIN_CHARS: Final = 3
 """Shorter words occur in addresses by chance."""
+
+
+class NameGuess(Enum):
+    """When a column with an unknown heading is taken for the names."""
+
+    NEVER = auto()
+    ON_EVIDENCE = auto()
+    """For a preview, which can ask the organizer."""
+    FIRST_FITTING = auto()
+    """Also without evidence, because the caller has asked for a guess."""
 
 
 def name_columns_by_heading(
@@ -38,9 +49,9 @@ def name_columns_by_heading(
 
 
 def name_column_by_cells(
-    headings: Mapping[int, str], rows: list[list[str]], is_name: Callable[[str], bool]
+    headings: Mapping[int, str], rows: list[list[str]], is_name: Callable[[str], bool], guess: NameGuess
 ) -> int | None:
-    """Return the only column of full names that the best available evidence points to.
+    """Return the column of full names that the best available evidence points to.
 
     The evidence is a heading such as "Contact", addresses that repeat the names, or the lack of a heading.
     """
@@ -62,7 +73,7 @@ def name_column_by_cells(
     ):
         if len(columns) == 1:
             return columns[0]
-    return None
+    return next(iter(candidates), None) if guess is NameGuess.FIRST_FITTING else None
 
 
 def _addresses_repeat(index: int, rows: Sequence[list[str]]) -> bool:

@@ -3,17 +3,18 @@
 import pytest
 
 from veltrix.features.imports.parsing.column_mapping import HeadingMatcher, guess_fields
+from veltrix.features.imports.parsing.name_columns import NameGuess
 from veltrix.features.imports.parsing.reader_protocol import ReadOptions
 
 NAMES, COMPANIES = ("Ann Lee", "Bo Chen"), ("Acme Tools", "Blue River")
 PERSONAL, ANONYMOUS = ("ann@example.org", "chen@example.org"), ("a1@example.org", "b2@example.org")
 
 
-def proposed(addresses, *columns):
+def proposed(addresses, *columns, guess=NameGuess.ON_EVIDENCE):
     """Return the fields of the columns, each of which is a heading and its cells."""
     matcher = HeadingMatcher(ReadOptions(ticket_types={}, questions=[], rows_max=10))
     headings, cells = zip(*columns, ("Email", addresses), strict=True)
-    return guess_fields(matcher, list(headings), list(map(list, zip(*cells, strict=True))))[:-1]
+    return guess_fields(matcher, list(headings), list(map(list, zip(*cells, strict=True))), guess)[:-1]
 
 
 @pytest.mark.parametrize(
@@ -63,3 +64,9 @@ def test_first_and_last_names_are_found_together(first, last):
 )
 def test_only_addresses_decide_between_unknown_headings(heading, addresses, fields):
     assert proposed(addresses, (heading, COMPANIES), (heading, NAMES)) == fields
+
+
+def test_a_requested_guess_needs_no_evidence_but_skips_companies():
+    columns = ("Company", COMPANIES), ("Azubi", NAMES)
+    assert proposed(ANONYMOUS, *columns) == [None, None]
+    assert proposed(ANONYMOUS, *columns, guess=NameGuess.FIRST_FITTING) == [None, "name"]
