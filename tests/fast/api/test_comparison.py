@@ -21,7 +21,7 @@ pytestmark = pytest.mark.extended
 NEW_EACH_TIME = {
     "It creates something.": "register seatsRegistration bookDates offerCard useCard",
     "It moves money.": "recordPayment recordDatesPayment refundOnlinePayment",
-    "It asks for a message.": "sendTicketsAgain askForAddress pingEndpoint testTemplate testMessage",
+    "It asks for a message.": "sendTicketsAgain askForAddress pingEndpoint testTemplate testMessage testNews",
     "It asks for another attempt at delivery.": "enableEndpoint replayNotices releaseNotices",
     "It tries the mail server, and resumes the mails that wait for it.": "saveMailAccount testMailAccount",
     "The deadline counts from now.": "extendRegistration",

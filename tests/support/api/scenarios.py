@@ -158,7 +158,7 @@ async def consents(walk):
 async def applications(walk):
     walk.params["event"] = await walk.platform.open_event(needs_approval=True)
     await walk.register("Fay")
-    await walk("approveRegistration")
+    await walk("approveRegistration", other={"ahead_of_waitlist": True})
     await walk.register("Gus")
     await walk("declineRegistration", other={"note": "Next time."})
 

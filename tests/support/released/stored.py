@@ -295,6 +295,13 @@ NEW_IN_TEMPLATES = ExpectedChange(
 CORRECTED = [
     NEW_IN_TEMPLATES,
     ExpectedChange(
+        "Every date of a series lists the helpers' links that work for it.",
+        r"/v1/events/\w+/doors",
+        r"links\[\]",
+        None,
+        lambda link: link["all_dates"],
+    ),
+    ExpectedChange(
         "An order that awaited a payment with a test key could get a real invoice.",
         r"/v1/registrations/reg_01a2b(14203|14530|5d0e8|5d17e|abb8f|abc35)\w+/invoices.*",  # 0.7.0 to 0.9.0
         "may_ask",

@@ -51,8 +51,10 @@ class Closure(msgspec.Struct):
         return without
 
     def applied_to(self, series: Series, now: datetime, dedup_key: str) -> Series:
-        """Return the series without the period, and with a pending webhook about the change."""
+        """Return the series without the period, and with a pending webhook if that is a change."""
         calendar = series.calendar._replace(without=self.all_exceptions(series, now))
+        if calendar == series.calendar:
+            return series
         unannounced = [*series.unannounced, (ChangeKind.SERIES_CHANGED, dedup_key)]
         return msgspec.structs.replace(series, calendar=calendar, unannounced=unannounced)
 

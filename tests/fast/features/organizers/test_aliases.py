@@ -44,6 +44,7 @@ async def test_alias_replaces_the_stored_name_on_pages_and_sells_tickets():
             "/e/jazz",
             "/e/jazz/concert",
             "/e/jazz/calendar.ics",
+            "/embed/jazz/events",
             f"/series/jazz/{series_slug}",
             "/console/branding",
             "/console/website",

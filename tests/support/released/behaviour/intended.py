@@ -3,9 +3,10 @@
 Empty the list after a release.
 """
 
-from tests.support.released.stored import ExpectedChange
+from tests.support.released.stored import NEW_IN_TEMPLATES, ExpectedChange
 
 INTENDED = [
+    NEW_IN_TEMPLATES,
     ExpectedChange(
         "Rules 16 decide unless the operator pins 15.", field=r".*\.rules_version", before=15, today=16
     ),

@@ -124,7 +124,7 @@ class PrintPages(PageGroup):
             raise Problem("not_found")
         event = await read_event(visitor)
         kind = next(kind for kind, file in _FILE_BY_KIND.items() if file == name)
-        parameters = {"category": _default_category(event, kind, parameters), **parameters}
+        parameters = {"category": _default_filter(event, kind, parameters), **parameters}
         query = {param: parameters[param] for param in _PARAMS_BY_FILE[name] if parameters.get(param)}
         try:
             return await visitor.api.send("GET", f"{base}/{name}", query=query)
@@ -140,7 +140,7 @@ class PrintPages(PageGroup):
         faults = visitor.faults(problem)
         selection = selection_of(visitor)
         chosen = (
-            fields.get("category") or selection.get("category") or _default_category(event, kind, selection)
+            fields.get("category") or selection.get("category") or _default_filter(event, kind, selection)
         )
         editor_path = f"/console/events/{event.id}/print"
         design_fields = {name: text for name, text in fields.items() if name not in ("csrf", "key", "action")}
@@ -158,7 +158,7 @@ class PrintPages(PageGroup):
                 for key, title in ticket_type_titles(visitor, event).items()
                 if key in _ticket_type_keys(event)
             ],
-            filters=_category_options(visitor, event, chosen),
+            filters=_ticket_type_options(visitor, event, chosen),
             questions=[(question.key, text_of(question.label, visitor)) for question in event.form.questions],
             group=selection,
             default_status=_default_status(kind, selection),
@@ -177,7 +177,7 @@ class PrintPages(PageGroup):
         )
 
 
-def _room_category(event: EventOut) -> str:
+def _room_filter(event: EventOut) -> str:
     """Return the filter for the room's tickets; empty unless the event also has online tickets."""
     online_keys = online_keys_of(event)
     room_keys = (
@@ -186,14 +186,14 @@ def _room_category(event: EventOut) -> str:
     return ",".join(room_keys) if online_keys else ""
 
 
-def _default_category(event: EventOut, kind: str, selection: Fields) -> str:
+def _default_filter(event: EventOut, kind: str, selection: Fields) -> str:
     """Return the filter that leaves online guests out of badges and lists, unless they were picked."""
-    return "" if kind == "certificates" or selection.get("registrations") else _room_category(event)
+    return "" if kind == "certificates" or selection.get("registrations") else _room_filter(event)
 
 
-def _category_options(visitor: Visitor, event: EventOut, chosen: str) -> list[tuple[str, str]]:
+def _ticket_type_options(visitor: Visitor, event: EventOut, chosen: str) -> list[tuple[str, str]]:
     """Return the options of the ticket type filter. The first one selects all tickets."""
-    words, room = visitor.text["print"], _room_category(event)
+    words, room = visitor.text["print"], _room_filter(event)
     admission_keys = [step.key for step in event.ticket_types if step.is_for_people]
     options = {room: words["room"]} if room else {}
     options |= {

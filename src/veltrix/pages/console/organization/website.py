@@ -38,13 +38,13 @@ class _Offer(msgspec.Struct):
 class WebsitePages(PageGroup):
     @console_page("GET", "/website", "website", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
-        base_url, organizer = self.console.settings.current.base_url, visitor.member.organizer
+        base_url, organizer = self.console.settings.current.base_url, visitor.organizer_slug
         return visitor.page(
             "website.html",
             list_code=f'<script src="{base_url}/embed.js" data-organizer="{organizer}" async></script>',
             website=await visitor.api.read(Website, _WEBSITE),
             offers=await _public_offers(visitor),
-            public_url=f"{base_url}/e/{visitor.organizer_slug}",
+            public_url=f"{base_url}/e/{organizer}",
         )
 
     @console_page("GET", "/website/sites", "websiteSites", Scope.WRITE)
