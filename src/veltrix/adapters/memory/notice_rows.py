@@ -225,6 +225,7 @@ def matches(notice_filter: NoticeFilter, entry: NoticeEntry) -> bool:
         and notice_filter.channel in (None, notice.channel)
         and notice_filter.target in (None, notice.target)
         and notice_filter.kind in (None, notice.kind)
+        and notice_filter.recipient in (None, notice.recipient)
         and (notice_filter.since_ms is None or notice.created_ms >= notice_filter.since_ms)
         and (notice_filter.until_ms is None or notice.created_ms < notice_filter.until_ms)
         and (not notice_filter.held or entry.held)

@@ -381,7 +381,7 @@ def _filter_to_sql(notice_filter: NoticeFilter) -> tuple[str, list[Any]]:
         values.append(value)
         parts.append(text.replace("?", f"${len(values) + 2}"))
 
-    for column in ("organizer", "event", "registration", "kind"):
+    for column in ("organizer", "event", "registration", "kind", "recipient"):
         value = getattr(notice_filter, column)
         if value is not None:
             add(f"{column} = ?", value)

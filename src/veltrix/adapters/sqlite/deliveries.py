@@ -351,7 +351,7 @@ def _only_failed(notice_filter: NoticeFilter) -> bool:
 def _condition(notice_filter: NoticeFilter) -> tuple[str, list[Any]]:
     """Convert the filter to an SQL condition and its values."""
     parts: list[tuple[str, Any]] = []
-    for column in ("organizer", "event", "registration", "kind"):
+    for column in ("organizer", "event", "registration", "kind", "recipient"):
         value = getattr(notice_filter, column)
         if value is not None:
             parts.append((f"{column} = ?", value))

@@ -13,6 +13,7 @@ from veltrix.features.followers.sale_alerts import SaleAlertStore
 from veltrix.features.followers.settings import FollowSettings, FollowSettingsStore
 from veltrix.features.followers.store import Consent, FollowerStore
 from veltrix.features.privacy.person_records import address_hash
+from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.web.cursors import paginate
@@ -50,6 +51,13 @@ class AwaitedSaleOut(msgspec.Struct):
 
     event: str
     waiting: int
+
+
+class SaleAlertsOut(msgspec.Struct):
+    """How many people wait for the mail about an event's sale, and how many have got it."""
+
+    waiting: int
+    told: int
 
 
 class AwaitedSalePage(msgspec.Struct):
@@ -168,6 +176,21 @@ class FollowerOperations:
             AwaitedSaleOut(event, await self._sale_alerts.books.count(organizer, event)) for event in page
         ]
         return AwaitedSalePage(items, next_cursor)
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/sale-alerts",
+        "getSaleAlerts",
+        "Count the people who were told of a sale",
+        FOLLOWERS,
+        "They get no second mail if you move the opening.",
+        scope=Scope.READ,
+        returns="The numbers",
+        problems=("unknown_event",),
+    )
+    async def read_sale_alerts(self, organizer: str, cached_event: CachedEvent) -> SaleAlertsOut:
+        store, event = self._sale_alerts, cached_event.event.id
+        return SaleAlertsOut(await store.books.count(organizer, event), await store.told(organizer, event))
 
     def _follower_out(self, organizer: str, email: str, consent: Consent) -> FollowerOut:
         follower_id = address_hash(self._signer, organizer, email)

@@ -11,7 +11,7 @@ from veltrix.foundation.schemas.registration_responses import format_timestamp
 class FollowerRecords:
     """A `PersonRecordStore`."""
 
-    kinds = ("followers", "sale-alerts")
+    kinds = ("followers", "sale-alerts", "sign-up-link")
 
     def __init__(self, followers: FollowerStore, sale_alerts: SaleAlertStore) -> None:
         self._followers = followers
@@ -28,6 +28,7 @@ class FollowerRecords:
         return records
 
     async def erase(self, organizer: str, address: str) -> None:
+        await self._followers.links.revoke(organizer, address)
         await self._followers.remove_by_hash(organizer, address)
         for event in await self._sale_alerts.events(organizer):
             await self._sale_alerts.books.remove_by_hash(organizer, event, address)

@@ -36,6 +36,7 @@ class SaleAlertStore:
         self.sales = RecordStore(documents, signer, entropy, _SALE_KIND, AwaitedSale)
         blocks = RecordStore(documents, signer, entropy, "sale-alerts", dict[str, Consent])
         self.books = AddressBooks(blocks, signer, clock)
+        self._told = RecordStore(documents, signer, entropy, "sale-alerts-sent", int)
 
     async def events(self, organizer: str) -> list[str]:
         """Return the ids of the events for which people may be waiting."""
@@ -49,6 +50,15 @@ class SaleAlertStore:
 
     async def remove(self, organizer: str, event: str, emails: Iterable[str]) -> None:
         await self.books.update(organizer, event, emails, lambda _email, _stored: None)
+
+    async def add_told(self, organizer: str, event: str, count: int) -> None:
+        now_ms = self._clock.now_ms()
+        await self._told.update(organizer, event, lambda told: (told or 0) + count, now_ms, event=event)
+
+    async def told(self, organizer: str, event: str) -> int:
+        """Return how many people were mailed about the event's sale."""
+        record = await self._told.get(organizer, event)
+        return 0 if record is None else record.value
 
     async def finish(self, organizer: str, event: str) -> None:
         """Delete the event's addresses, and stop watching its sale."""

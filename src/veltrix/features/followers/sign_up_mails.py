@@ -16,7 +16,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.mail.budget import MailBudget, compact_usage
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.mail.spec import Priority
-from veltrix.features.followers.links import SignUp, SignUpTokens
+from veltrix.features.followers.links import SignUp, SignUpLinks
 from veltrix.features.messaging.direct_mail_rendering import DirectMail
 from veltrix.features.messaging.mail_backlog import MailBacklog
 from veltrix.features.messaging.mail_deletion import MailDeletion
@@ -55,7 +55,7 @@ class SignUpMails:
         self._mails = mails
         self._backlog = backlog
         self._deletion = deletion
-        self.tokens = SignUpTokens(signer, ports.clock)
+        self._links = SignUpLinks(ports.documents, signer, ports.entropy, ports.clock)
         self._usage = RecordStore(
             ports.documents, signer, ports.entropy, "sign-up-usage", list[tuple[int, int]]
         )
@@ -76,7 +76,7 @@ class SignUpMails:
             raise Problem("too_many_requests").retry_after(wait_s)
 
         async def compose() -> RequestedMail:
-            url = f"{self._settings.current.base_url}/f/{self.tokens.token(sign_up)}?lang={language}"
+            url = f"{self._settings.current.base_url}/f/{await self._links.create(sign_up)}?lang={language}"
             return RequestedMail(
                 sign_up.email,
                 SignUpMail(language, title, url, event=sign_up.event),

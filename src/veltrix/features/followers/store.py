@@ -5,13 +5,14 @@ An address that is not confirmed is stored nowhere: it exists only, encrypted, i
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import AsyncIterator, Collection
 from typing import Final, NamedTuple
 
 import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.features.followers.links import SignUpLinks
 from veltrix.foundation.records.address_book import AddressBooks
 from veltrix.foundation.records.store import RecordStore
 from veltrix.ports.documents import Documents
@@ -41,6 +42,7 @@ class FollowerStore:
     def __init__(self, documents: Documents, signer: Signer, entropy: Entropy, clock: Clock) -> None:
         blocks = RecordStore(documents, signer, entropy, "followers", dict[str, Consent])
         self._books = AddressBooks(blocks, signer, clock)
+        self.links = SignUpLinks(documents, signer, entropy, clock)
 
     async def get(self, organizer: str, email: str) -> Consent | None:
         return await self._books.get(organizer, _BOOK, email)
@@ -61,6 +63,11 @@ class FollowerStore:
         """Return all followers by address."""
         return await self._books.read(organizer, _BOOK)
 
+    async def people(self, organizer: str) -> AsyncIterator[list[tuple[str, str]]]:
+        """Yield each follower's name, which is empty, and address, in parts."""
+        async for block in self._books.blocks(organizer, _BOOK):
+            yield [("", email) for email in block]
+
     async def count(self, organizer: str) -> int:
         return await self._books.count(organizer, _BOOK)
 
@@ -75,4 +82,6 @@ class FollowerStore:
         await self._books.update(organizer, _BOOK, [email], lambda _email, _stored: None)
 
     async def remove_by_hash(self, organizer: str, address_hash: str) -> None:
+        """Remove a follower, and the links that would make them one again."""
+        await self.links.revoke(organizer, address_hash, event="")
         await self._books.remove_by_hash(organizer, _BOOK, address_hash)

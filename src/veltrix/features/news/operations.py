@@ -27,6 +27,7 @@ from veltrix.features.messaging.message_schemas import (
 )
 from veltrix.features.messaging.webhook_endpoints import Ordered
 from veltrix.features.messaging.webhook_operations import action_response, replay_action, request_id
+from veltrix.features.news.presentation import referral_of
 from veltrix.features.news.schemas import (
     NewsEvent,
     NewsEvents,
@@ -301,6 +302,7 @@ class NewsOperations:
             people=message.people,
             unsent=await self.editor.unsent(record),
             reason=message.reason or None,
+            referral=referral_of(message),
             time_zone=time_zone,
         )
 

@@ -8,9 +8,10 @@ from typing import Final
 
 from veltrix.domain.events.event import Event
 from veltrix.domain.languages import canonical_tag
-from veltrix.features.messaging.message_schemas import MessageWords
+from veltrix.domain.orders.referrals import clean_referral
+from veltrix.features.messaging.message_schemas import Message, MessageWords
 from veltrix.features.series.slugs import series_path
-from veltrix.formats.formatting.formats import language_of
+from veltrix.formats.formatting.formats import language_of, local_day
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.mail_cards import event_card
 from veltrix.foundation.web.links import Links
@@ -22,7 +23,7 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 
 REFERRAL: Final = "news"
-"""The source under which reports show the orders that come from news."""
+"""The beginning of the sources under which reports show the orders that come from news."""
 _OFFERED_MAX: Final = 60
 _SCANNED_MAX: Final = 2_000
 
@@ -53,7 +54,9 @@ class EventPresenter:
     def is_upcoming(self, event: Event) -> bool:
         return event.status in UPCOMING and not event.spec.has_ended(self.clock.now_ms())
 
-    def texts(self, texts: Mapping[str, MessageWords], events: Sequence[Event]) -> tuple[MessageText, ...]:
+    def texts(
+        self, texts: Mapping[str, MessageWords], events: Sequence[Event], referral: str = REFERRAL
+    ) -> tuple[MessageText, ...]:
         """Return the news in each of its languages, with those of the events that are still to come."""
         upcoming = list(filter(self.is_upcoming, events))
         return tuple(
@@ -61,16 +64,28 @@ class EventPresenter:
                 canonical_tag(locale),
                 words.subject,
                 words.text,
-                tuple(self._presented(event, locale) for event in upcoming),
+                tuple(
+                    present(event, self._url(event, referral), locale, self.clock.now_ms())
+                    for event in upcoming
+                ),
             )
             for locale, words in texts.items()
         )
 
-    def _presented(self, event: Event, locale: str) -> PresentedEvent:
+    def _url(self, event: Event, referral: str) -> str:
         url = self.links.event_page(event.id)
         if event.spec.series:
             url = self.links.file(series_path(event.organizer, event.spec.series.id, slug=""))
-        url += referral_query(REFERRAL, "?")
-        fmt = Formatter(language_of(locale), self.clock.now_ms(), read_later=True)
-        card = event_card(event.spec, locale, fmt)
-        return PresentedEvent(url, card.title, card.when, card.venue)
+        return url + referral_query(referral, "?")
+
+
+def present(event: Event, url: str, locale: str, now_ms: int) -> PresentedEvent:
+    card = event_card(event.spec, locale, Formatter(language_of(locale), now_ms, read_later=True))
+    return PresentedEvent(url, card.title, card.when, card.venue, event.id)
+
+
+def referral_of(message: Message) -> str:
+    """Return the source that the links of this news carry, such as `news-2027-01-13-our-next-term`."""
+    prefix = f"{REFERRAL}-{local_day(message.changed_ms, 'UTC')}"
+    subject = next(iter(message.body.texts.values())).subject
+    return clean_referral(f"{prefix} {subject}") or prefix

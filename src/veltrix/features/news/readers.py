@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 from datetime import date
 from typing import Final
 
@@ -11,9 +12,11 @@ from veltrix.features.followers.store import FollowerStore
 from veltrix.features.memberships.days import ListDays
 from veltrix.features.memberships.store import LIST_PREFIX, Household, MembershipStore
 from veltrix.features.messaging.past_attendees import NEWS_QUESTION
+from veltrix.features.news.presentation import present
 from veltrix.features.privacy.person_records import address_hash
 from veltrix.foundation.schemas.personal_data import decrypt_payloads
 from veltrix.ports.documents import Documents
+from veltrix.ports.notification.admin_actions import MessageText
 from veltrix.ports.notification.news import NewsReader
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock, Entropy
@@ -37,6 +40,7 @@ class StoredReaders:
     ) -> None:
         self._queries = queries
         self._vault = vault
+        self._clock = clock
         self._signer = signer
         self._followers = FollowerStore(documents, signer, entropy, clock)
         self._memberships = MembershipStore(documents, signer, entropy, clock)
@@ -52,6 +56,14 @@ class StoredReaders:
             address: NewsReader(email, "", consent.language, "follower")
             for address, (email, consent) in followers.items()
         }
+
+    async def with_current_events(self, text: MessageText) -> MessageText:
+        events = [
+            present(view.event, shown.url, text.locale, self._clock.now_ms())
+            for shown in text.events
+            if (view := await self._queries.event(shown.event))
+        ]
+        return replace(text, events=tuple(events))
 
     async def follows(self, organizer: str, address: str) -> bool:
         return await self._followers.get_by_hash(organizer, address) is not None

@@ -80,6 +80,7 @@ class NewsOut(msgspec.Struct, kw_only=True):
     people: int
     unsent: int
     reason: str | None
+    referral: str
     time_zone: str
 
 

@@ -14,7 +14,7 @@ from veltrix.features.invitations.quota import InvitationQuota
 from veltrix.features.messaging.message_schemas import Message, MessageStatus, message_due_ms
 from veltrix.features.messaging.message_sending import PAUSE_MS, MessageParams, MessageProgress, MessageSender
 from veltrix.features.news.audiences import Audiences
-from veltrix.features.news.presentation import EventPresenter
+from veltrix.features.news.presentation import EventPresenter, referral_of
 from veltrix.foundation.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.foundation.jobs.steps import At, NextStep, Step
 from veltrix.foundation.records.store import Record
@@ -71,8 +71,8 @@ class NewsSender:
         if any(event.status is EventStatus.CANCELLED for event in events):
             return await self.messages.finish(record, "cancelled")
         if message.status is MessageStatus.SCHEDULED:
-            content = MessageContent(self.presenter.texts(message.body.texts, events), category=NEWS)
-            return await self.messages.start_sending(record, content)
+            texts = self.presenter.texts(message.body.texts, events, referral_of(message))
+            return await self.messages.start_sending(record, MessageContent(texts, category=NEWS))
         if wait_ms := await self.messages.backlog_wait_ms(context, is_awaited=False):
             return At(self._clock.now_ms() + wait_ms)
         return await self._send_batch(context, record)

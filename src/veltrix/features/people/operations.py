@@ -7,11 +7,14 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.features.followers.store import FollowerStore
 from veltrix.features.memberships.store import MembershipStore
+from veltrix.features.messaging.suppressions import email_hashes, suppressions_of
 from veltrix.features.people.lookup import PersonLookup
-from veltrix.features.people.name_cache import NameCache
+from veltrix.features.people.name_cache import Name, NameCache
 from veltrix.features.people.name_search import Listed, find_in_records, find_people
 from veltrix.features.people.schemas import PersonPage, PersonProfile, PersonSummary, event_brief
+from veltrix.features.privacy.export_schemas import KeptChoice
 from veltrix.formats.formatting.email_addresses import canonical_email
 from veltrix.foundation.schemas.registration_requests import email_spellings
 from veltrix.foundation.web.cursors import encode_cursor, page_size, parse_cursor
@@ -23,6 +26,7 @@ from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.event_query import EventOrder, EventQuery
 from veltrix.ports.paging import find_events, hash_key_pages, rows_of
 from veltrix.ports.queries import Queries
+from veltrix.ports.registration import NotificationPorts
 
 _SEARCH_PARAM: Final = QueryParam(
     "q",
@@ -41,6 +45,8 @@ class PeopleOperations:
     names: NameCache
     lookup: PersonLookup
     memberships: MembershipStore
+    followers: FollowerStore
+    notification: NotificationPorts
 
     @Operation(
         "GET",
@@ -49,8 +55,8 @@ class PeopleOperations:
         "List or find the people of all events",
         ORGANIZER,
         "Contacts, attendees and former holders, once for each e-mail address. A search also finds names "
-        "without an address, and memberships. Names are decrypted on first use: while `complete` is false, "
-        "repeat the request. A search for a whole address is always complete.",
+        "without an address, memberships and followers. Names are decrypted on first use: while `complete` "
+        "is false, repeat the request. A search for a whole address is always complete.",
         scope=Scope.READ,
         filters_by_event=True,
         query=(_SEARCH_PARAM, CURSOR, LIMIT),
@@ -70,8 +76,10 @@ class PeopleOperations:
         pages = hash_key_pages(self.queries, key.organizer, EventOrder.LATEST_START)
         events = [event async for event, _ in rows_of(pages) if key.can_access_event(event)]
         names, is_complete = await self.names.of_events(key.organizer, events)
-        members = {} if key.events else await find_in_records(self.memberships.people(key.organizer), text)
-        people = await find_people(self.signer, names, text, members)
+        from_records = dict[str, Name]()
+        for store in () if key.events else (self.followers, self.memberships):  # a member's name wins
+            from_records |= await find_in_records(store.people(key.organizer), text)
+        people = await find_people(self.signer, names, text, from_records)
         end = start + limit
         items = await self._summaries(key.organizer, people[start:end], request.language)
         next_cursor = encode_cursor("people", key.organizer, end) if end < len(people) else None
@@ -93,7 +101,12 @@ class PeopleOperations:
         if "email" not in query:
             raise invalid_query("email", "missing")
         email = email_spellings("query:email", query["email"])[0]
-        return await self.lookup.person(key, email, request.language)
+        person = await self.lookup.person(key, email, request.language)
+        if not key.events:
+            addresses = email_hashes(self.signer, key.organizer, email)
+            suppressions = await suppressions_of(self.notification, key.organizer, addresses)
+            person.choices = [KeptChoice.of(suppression) for suppression in suppressions]
+        return person
 
     async def _summaries(self, organizer: str, people: list[Listed], language: str) -> list[PersonSummary]:
         query = EventQuery(organizer, order=EventOrder.ID, ids={person.event for person in people})

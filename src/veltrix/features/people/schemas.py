@@ -8,7 +8,7 @@ import msgspec
 
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.orders.registration import RegistrationStatus
-from veltrix.features.privacy.export_schemas import PersonRecord, start_of
+from veltrix.features.privacy.export_schemas import KeptChoice, PersonRecord, start_of
 from veltrix.foundation.schemas.registration_responses import Price
 
 
@@ -115,6 +115,7 @@ class PersonProfile(msgspec.Struct):
     consents: list[PersonConsent]
     invitations: list[EventBrief]
     records: list[PersonRecord]
+    choices: list[KeptChoice] = []
 
     @property
     def is_known(self) -> bool:

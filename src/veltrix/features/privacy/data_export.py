@@ -238,9 +238,7 @@ class PersonalDataExportOperations:
         if email is not None:
             addresses = address_hashes(self._hashes, organizer, stored_email_forms(email))
             mail_preferences = [
-                KeptChoice(
-                    suppression.category, suppression.reason.value, format_timestamp(suppression.created_ms)
-                )
+                KeptChoice.of(suppression)
                 for suppression in await suppressions_of(self._notification_ports, organizer, addresses)
             ]
             bounced = bool(await self._notification_ports.deliveries.bounced([(organizer, addresses[0])]))

@@ -18,6 +18,7 @@ from veltrix.formats.encoding.encryption import Person
 from veltrix.formats.encoding.schema_names import published_as
 from veltrix.foundation.schemas.registration_requests import Buyer
 from veltrix.foundation.schemas.registration_responses import Price, RegistrationOut, format_timestamp
+from veltrix.ports.notification.settings import Suppression
 
 
 class KeptDecision(msgspec.Struct):
@@ -68,6 +69,10 @@ class KeptChoice(msgspec.Struct):
     category: str
     reason: str
     since: str
+
+    @classmethod
+    def of(cls, suppression: Suppression) -> KeptChoice:
+        return cls(suppression.category, suppression.reason.value, format_timestamp(suppression.created_ms))
 
 
 @published_as("KeptSeat")
@@ -245,6 +250,10 @@ class PersonExport(msgspec.Struct):
     mails: list[KeptMail] = []
     files: list[KeptFile] = []
     records: list[PersonRecord] = []
+
+    @property
+    def is_empty(self) -> bool:
+        return not any(part for part in msgspec.structs.astuple(self) if isinstance(part, list))
 
     def of_event(self, event: str) -> KeptEvent:
         return next(kept for kept in self.events if kept.event == event)

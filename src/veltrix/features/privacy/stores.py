@@ -16,6 +16,7 @@ import msgspec
 
 from veltrix.domain.credentials import Signer
 from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.features.messaging.mail_deletion import delete_spool_files
 from veltrix.features.messaging.message_sending import delete_messages_mentioning
 from veltrix.features.messaging.suppressions import email_hashes
 from veltrix.features.privacy.data_subject import DataSubject
@@ -24,8 +25,10 @@ from veltrix.formats.encoding.encryption import decrypt_secret
 from veltrix.foundation.jobs.files import TemporaryFiles
 from veltrix.foundation.records.notes import NoteStore
 from veltrix.foundation.schemas.registration_responses import Erased, format_timestamp
-from veltrix.ports.notification.admin_actions import AdminAction
+from veltrix.ports.notification.admin_actions import AdminAction, direct_mail_id
+from veltrix.ports.notification.notices import EMAIL
 from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.ports.system import Clock
 
 
 class PersonalDataStore(ABC):
@@ -126,7 +129,9 @@ class DirectMailData(PersonalDataStore):
 
     kinds = ("outreach.orders",)
 
-    def __init__(self, signer: Signer, notification: NotificationPorts) -> None:
+    def __init__(self, clock: Clock, signer: Signer, notification: NotificationPorts) -> None:
+        self._clock = clock
+        self._notification = notification
         self._signer = signer
         self._actions = notification.notification_settings
         self._secret_key = notification.secret_key
@@ -142,6 +147,10 @@ class DirectMailData(PersonalDataStore):
             ]
 
     async def erase(self, subject: DataSubject) -> None:
+        if not subject.events:  # no event's erasure tells the notification service
+            actions = await self._actions.direct_mails(subject.organizer, self._address_hashes(subject))
+            notice_ids = [direct_mail_id(action.seq, EMAIL) for action in actions]
+            await delete_spool_files(self._notification, subject.organizer, notice_ids, self._clock.now_ms())
         # Test mails of release 0.1 have no stored recipient, so any of them may have gone to this address.
         await self._actions.forget_mails(subject.organizer, [*self._address_hashes(subject), ""])
 

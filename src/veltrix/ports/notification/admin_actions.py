@@ -30,6 +30,8 @@ REPLAYABLE_STATUSES: Final = frozenset(
 """The statuses of the notices that a `REPLAY` action sends again, unless its filter selects others."""
 DIRECT_RECIPIENT: Final = "test"
 """The placeholder in `Notice.recipient` of every direct mail. The real address is in the encrypted mail."""
+BY_DELETION: Final = "deletion"
+"""The `by` of a `DROP` action that also deletes the spool's files of its mails."""
 
 
 def ping_id(action: AdminAction) -> str:
@@ -57,7 +59,7 @@ class AdminActionKind(StrEnum):
     """Give up on held notices without sending them.
 
     If `target` is set, the action also reports a permanent bounce, which `target` describes. The mails in
-    `wanted.ids` are then marked as refused.
+    `wanted.ids` are then marked as refused. See also `BY_DELETION`.
     """
     PING = "ping"
     """Post a test webhook to an endpoint."""
@@ -93,6 +95,7 @@ class PresentedEvent:
     title: str
     when: str
     venue: str
+    event: str = ""
 
 
 @dataclass(frozen=True, slots=True)

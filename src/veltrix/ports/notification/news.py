@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Literal, NamedTuple, Protocol
 
+from veltrix.ports.notification.admin_actions import MessageText
+
 
 class NewsReader(NamedTuple):
     """A recipient of news. `name` and `locale` are empty if the source does not know them."""
@@ -26,6 +28,10 @@ class NewsReader(NamedTuple):
 class NewsReaders(Protocol):
     async def find(self, organizer: str, source: str, addresses: Collection[str]) -> dict[str, NewsReader]:
         """Return the people with these address hashes who are still in the source, by hash."""
+        ...
+
+    async def with_current_events(self, text: MessageText) -> MessageText:
+        """Return the text with the titles, times and venues that its events have now."""
         ...
 
     async def follows(self, organizer: str, address: str) -> bool:

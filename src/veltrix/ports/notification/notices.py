@@ -389,6 +389,8 @@ class NoticeFilter:
     """Whether to select only notices that wait for an operator."""
     outcome: SendOutcome | None = None
     """An outcome that some attempt must have had, whatever the notice's status. Not for admin actions."""
+    recipient: str | None = None
+    """The value of `Notice.recipient`. Not for admin actions."""
 
     @property
     def endpoint(self) -> str | None:

@@ -14,7 +14,7 @@ Log keys and stored counts call an action an "order".
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -29,6 +29,7 @@ from veltrix.formats.encoding.change_webhooks import RecordChange
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Fenced, PortError
 from veltrix.ports.notification.admin_actions import (
+    BY_DELETION,
     ActionExecutor,
     AdminAction,
     AdminActionKind,
@@ -73,6 +74,8 @@ class AdminActionRunner:
     """Finds the registrations whose tickets are sent again."""
     router: MailRouter | None = None
     """Chooses between the organizer's own mail account and the operator's mail server."""
+    delete_stored_mails: Callable[[list[str]], Awaitable[None]] | None = None
+    """Deletes the spool's files of the notices with these ids."""
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
     _stopping: bool = False
     _restore_checked: bool = False
@@ -136,6 +139,8 @@ class AdminActionRunner:
             due_ms = None if is_final else self.clock.now_ms() + SENDING_LIMIT_RETRY_MS
             for notice_id in action.wanted.ids:
                 await self.action_executor.mark_returned(notice_id, action.target, due_ms)
+        if action.by == BY_DELETION and action.wanted and self.delete_stored_mails:
+            await self.delete_stored_mails(list(action.wanted.ids))
         if self.router is not None:
             await self.router.assign(notices)
             # For the organizer's own mail account, resume sending and move unsent mails to the right queue.

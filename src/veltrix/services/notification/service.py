@@ -188,6 +188,7 @@ def _admin_actions(
         tuple(transport.name for transport in mail),
         queries,
         stores.router,
+        dispatcher.forget,
     )
 
 

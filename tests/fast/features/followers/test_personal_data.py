@@ -6,6 +6,8 @@ import pytest
 
 from tests.support.followers import LATER_SALE, sign_up, turn_on
 from tests.support.memberships.lists import json_of
+from tests.support.messaging.harness import message_harness
+from tests.support.messaging.news import follow, send_news
 from tests.support.name_expiry import MARCH, run_batch, skip_to
 from tests.support.platform import order_body, running_platform
 from tests.support.series.bookings import FREE
@@ -43,3 +45,32 @@ async def test_the_expiry_of_names_spares_followers():
         await run_batch(platform)
         orders = (await platform.organizer.get(f"/v1/events/{event}/registrations")).text
         assert "ada@" in orders and "otto@" not in orders
+
+
+async def test_news_is_exported_and_an_erasure_deletes_the_stored_mails_of_a_follower():
+    async with message_harness() as harness:
+        platform, client = harness.platform, harness.platform.organizer
+        await turn_on(platform)
+        await follow(platform, "ada", "bo")
+        await send_news(harness)
+        (mail,) = json_of(await client.get("/v1/people/export", params=ADA))["mails"]
+        assert mail["subject"] == "News of the term"
+        await platform.public.post("/follow/acme", data=ADA)
+        await asyncio.sleep(5)
+        assert len(harness.mailbox.sent) == 3
+        json_of(await client.post("/v1/people/erasures", json=ADA))
+        await asyncio.sleep(5)
+        assert [mail.recipient for mail in harness.mailbox.sent.values()] == ["bo@example.org"]
+
+
+async def test_a_mail_with_an_address_that_is_not_kept_is_deleted_once_it_has_left():
+    async with message_harness(sending=False) as harness:
+        platform = harness.platform
+        await turn_on(platform)
+        await platform.public.post("/follow/acme", data=ADA)
+        await asyncio.sleep(200)
+        assert json_of(await platform.organizer.get("/v1/people/export", params=ADA))["mails"]
+        await harness.notification.start()
+        await asyncio.sleep(400)
+        assert len(harness.mailbox.sent) == 1
+        assert not json_of(await platform.organizer.get("/v1/people/export", params=ADA))["mails"]

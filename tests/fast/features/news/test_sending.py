@@ -54,7 +54,7 @@ async def test_each_person_of_all_groups_gets_one_mail_that_says_why():
         assert "on our list “Choir <b>”" in mails["max"].text
         assert "Max &lt;i&gt;" in mails["max"].html and "Choir &lt;b&gt;" in mails["max"].html
         for part in (mails["ada"].text, mails["ada"].html):
-            assert "Party" in part and f"/e/{harness.event}?ref=news" in part
+            assert "Party" in part and f"/e/{harness.event}?ref=news-" in part
 
 
 async def test_a_repeated_step_and_a_restart_make_one_notice_each():
@@ -191,6 +191,27 @@ async def test_a_series_is_offered_once_and_its_link_keeps_the_source():
         assert sorted(offered) == sorted([harness.event, body["event"]])
         await follow(harness.platform, "ada")
         text = (await send_news(harness, events=[body["event"]]))["ada"].text
-        link = next(word for word in text.split() if word.endswith("?ref=news"))
+        link = next(word for word in text.split() if word.endswith("-news-of-the-term"))
         page = await harness.platform.public.get(link[link.index("/e/") :], follow_redirects=True)
         assert page.is_success and "Yoga" in page.text and "ref=news" in page.text
+
+
+async def test_queued_mails_have_the_new_time_of_a_rescheduled_event():
+    async with message_harness(sending=False) as harness:
+        await follow(harness.platform, "ada")
+        news = await create_news(harness, events=[harness.event])
+        await asyncio.sleep(5)
+        times = {"starts_at": "2031-06-07T11:25", "ends_at": "2031-06-07T18:00"}
+        (await harness.platform.organizer.patch(f"/v1/events/{harness.event}", json=times)).raise_for_status()
+        await harness.notification.start()
+        await ended(harness, news)
+        assert "11:25" in harness.received_texts()["ada"]
+
+
+async def test_an_event_that_is_reached_from_news_links_to_the_other_events():
+    async with message_harness(sending=False) as harness:
+        referral = (await create_news(harness, send=None))["message"]["referral"]
+        public, path = harness.platform.public, f"/e/{harness.event}"
+        link = f'href="/e/acme?lang=en&amp;ref={referral}"'
+        assert link in (await public.get(path, params={"ref": referral})).text
+        assert 'href="/e/acme' not in (await public.get(path)).text

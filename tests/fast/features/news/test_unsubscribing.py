@@ -2,9 +2,11 @@
 
 import asyncio
 
+from tests.support.followers import turn_on
 from tests.support.messaging.harness import SEND_NOW, message_harness
 from tests.support.messaging.news import create_news, ended, follow, member_list, send_news
 from tests.support.notification.mails import parse_mail
+from tests.support.site.ticket_form import words
 from veltrix.features.messaging.suppressions import email_hashes
 
 ONE_CLICK = {"List-Unsubscribe": "One-Click"}
@@ -76,3 +78,18 @@ async def test_following_does_not_lift_a_suppression_by_the_organizer():
         (await harness.platform.organizer.post("/v1/suppressions", json=body)).raise_for_status()
         await follow(harness.platform, "ada", "bob")
         assert (await send_news(harness)).keys() == {"bob"}
+
+
+async def test_allowing_news_again_promises_nothing_and_offers_following():
+    async with message_harness(sending=False) as harness:
+        platform = harness.platform
+        await turn_on(platform)
+        await follow(platform, "ada")
+        path = unsubscribe_path(platform, "ada", "news")
+        page = (await platform.public.get(path)).text
+        assert "On" in words(page).split() and "/follow/acme" not in page
+        for choice in "stop", "receive":
+            form = {"category": "news", "choice": choice}
+            page = (await platform.public.post(path, data=form, follow_redirects=True)).text
+        assert "sign up again" in page and 'href="/follow/acme' in page
+        assert "get them again" not in page and "On" not in words(page).split()

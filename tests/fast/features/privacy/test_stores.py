@@ -60,7 +60,7 @@ EXEMPT_STORES_BY_REASON = {
         file-erasures invoice_check job-people job-report payment-answer payment_problem practice_payment
         invitation-quota invitation-review mail_catch_up waiting_refund reaction_backlog reaction_cursor
         membership-upload expiry_erasure change consent_review provider_comparison settled_payment
-        awaited_sale mail_deletion sign-up-usage
+        awaited_sale mail_deletion sale-alerts-sent sign-up-usage
         refund-unsent stall statement_time task_review task_snapshots order_mails turn event-with-pins
         coordinator.terms journal.journal_rows journal.journal_cursors journal.journal_states
         journal.journal_totals journal.journal_balances journal.order_invoices log.identity ledger.spots

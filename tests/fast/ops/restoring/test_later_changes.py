@@ -74,8 +74,9 @@ OTHER_PLACES_BY_REASON = {
     "has settings of events, such as access codes, which return like their prices": "ledger.events",
     "shows only what is public": "website short-address follow-settings",
     "leads to one mail, and offers no way to withdraw but an erasure": "awaited_sale sale-alerts",
+    "only lets the owner of an address confirm it, for a week": "sign-up-link",
     "grants nothing": """
-        mail_deletion sign-up-usage
+        mail_deletion sale-alerts-sent sign-up-usage
         account_check announced_problems another_date answer_file answer_file_part answer_file_usage
         answers-deleted attempts audit bank-file bank-payment blank_form booking branding card_visit change
         closed_month code-repair combined-mail door_conflict draft entered-account event-with-pins

@@ -15,6 +15,7 @@ from typing import Any
 import httpx
 
 from tests.support.e2e.courses import assert_course_works, create_course
+from tests.support.e2e.followers import sign_up
 from tests.support.e2e.running import ServerProcess, key_of, person, until
 from tests.support.memberships.lists import Club
 from tests.support.moving.prepared import Cluster
@@ -102,7 +103,7 @@ async def test_move_keeps_links_tickets_idempotency_keys_and_arrival_order(
     assert code == 0, out + err
 
 
-async def test_move_keeps_course_bookings_pass_visits_and_memberships(
+async def test_move_keeps_course_bookings_pass_visits_memberships_and_followers(
     platform: ServerProcess, cluster: Cluster
 ) -> None:
     key = await platform.key()
@@ -110,6 +111,8 @@ async def test_move_keeps_course_bookings_pass_visits_and_memberships(
     async with platform.organizer(key) as client:
         club = await Club.create(client)
         await club.add("member@example.org", "Mia")
+        await client.put("/v1/follow-settings", json={"follow": True})
+    await sign_up(platform, "/follow/acme", "fan@example.org")
     assert await platform.stop() == 0
     code, out, err = await cluster.veltrix("move", "--data", str(platform.directory), "--json")
     assert code == 0, out + err
@@ -119,6 +122,8 @@ async def test_move_keeps_course_bookings_pass_visits_and_memberships(
         await assert_course_works(course, client, http)
         person_data = await client.get("/v1/people/export", params={"email": "member@example.org"})
         assert [record["name"] for record in person_data.json()["records"]] == ["Mia"]
+        (follower,) = (await client.get("/v1/followers")).json()["items"]
+        assert follower["email"] == "fan@example.org"
 
 
 async def test_uploaded_files_move(platform: ServerProcess, cluster: Cluster) -> None:

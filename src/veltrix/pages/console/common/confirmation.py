@@ -14,10 +14,12 @@ from typing import Any, Final
 
 from veltrix.domain import limits
 from veltrix.domain.identifiers import SERIES
+from veltrix.features.followers.operations import SaleAlertsOut
 from veltrix.features.invitations.schemas import InvitationPage
 from veltrix.features.organizers.presentations import PresentationOut
 from veltrix.features.registrations.lists import RegistrationPage
 from veltrix.foundation.schemas.events import EventOut
+from veltrix.foundation.schemas.registration_requests import parse_instant
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.events import event_json, is_hybrid, summary_of
 from veltrix.pages.console.common.pages import Fields, Visitor
@@ -43,6 +45,7 @@ _NON_DESTRUCTIVE_CONFIRMATIONS: Final = (
     "catch_up",
     "move_draw",
     "move_event",
+    "move_opening",
     "move_slots",
     "doubtful_slots",
     "change_vat",
@@ -212,10 +215,19 @@ async def next_settings_confirmation(
         entrants = await count_recipients(visitor, event, ["entered"])
         if entrants:
             return "move_draw", entrants
+    moves_opening = _opening(sale_windows) != _opening(current["windows"])
+    if moves_opening and "move_opening" not in confirmed and not event.id.startswith(SERIES):
+        alerts = await visitor.api.read(SaleAlertsOut, f"/v1/events/{event.id}/sale-alerts")
+        if alerts.told:
+            return "move_opening", alerts.told
     for name, applies in needed_confirmations.items():
         if applies and name not in confirmed:
             return name, people
     return None
+
+
+def _opening(windows: list[dict[str, Any]]) -> int | None:
+    return parse_instant(windows[0]["opens_at"] or "") if windows else None
 
 
 def _open_at(windows: list[dict[str, Any]], now_ms: int) -> bool:

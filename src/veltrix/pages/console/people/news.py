@@ -15,6 +15,7 @@ from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common import message_forms
 from veltrix.pages.console.common.mail_html import letter_body
+from veltrix.pages.console.common.navigation import REPORTS_PAGE
 from veltrix.pages.console.common.pages import (
     Fields,
     PageGroup,
@@ -77,6 +78,7 @@ class OrganizationNewsPages(PageGroup):
             "message.html",
             summary=_summary(visitor, news, await _lists(visitor)),
             body=body,
+            sales_page=f"{REPORTS_PAGE}?by=referrals#table" if news.events and news.began_at else "",
             **await message_forms.delivery_values(visitor, view, _LIST_PATH, news.time_zone),
         )
 
@@ -130,10 +132,14 @@ async def _form(
     written, preview = content["texts"], None
     is_complete = written and all(all(words.values()) for words in written.values())
     try:
-        request = content if is_complete else {"to": content["to"]}
-        preview = await visitor.api.call(NewsPreview, "POST", _PREVIEW_PATH, request)
+        if is_complete:
+            preview = await visitor.api.call(NewsPreview, "POST", _PREVIEW_PATH, content)
     except Problem as error:
         problem = problem or error
+    try:
+        counted = preview or await visitor.api.call(NewsPreview, "POST", _PREVIEW_PATH, {"to": content["to"]})
+    except Problem as error:
+        problem, counted = problem or error, None
     message_forms.add_defaults(visitor, fields)
     return visitor.page(
         "write_news.html",
@@ -144,9 +150,9 @@ async def _form(
         languages=languages,
         lists=lists,
         events=events,
-        size=visitor.text["news"]["size"].format(count=preview.people) if preview else "",
+        size=visitor.text["news"]["size"].format(count=counted.people) if counted else "",
         is_loading=False,
-        preview=is_complete and preview,
+        preview=preview,
         body=preview and letter_body(preview.html),
         is_tested=not problem and fields.get("action") == "test",
     )

@@ -301,7 +301,7 @@ async def _next_confirmation(
         name, people = required
         if name == "move_event":
             return await _ask_to_notify(visitor, event, fields, patch, people)
-        return ask_confirmation(visitor, event, fields, name, people)
+        return ask_confirmation(visitor, event, fields, name, people, who=visitor.fmt.count(people))
     if not (fields.get("later_dates") and event.series) or "later_dates" in given_confirmations:
         return None
     # The change extends to the later occurrences of the series, so list them for confirmation. Those that

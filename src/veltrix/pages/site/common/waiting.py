@@ -165,6 +165,7 @@ class WaitingPages:
                 "problem.html",
                 problem=body,
                 is_lost=problem.params.get("is_lost"),
+                link_organizer=problem.params.get("link_organizer"),
                 trace_id=request.trace_id,
             )
             response.status = problem.status

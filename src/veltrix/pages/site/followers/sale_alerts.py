@@ -101,6 +101,7 @@ class SaleAlertSender:
         numbers = await self._notification.notification_settings.add_actions(actions)
         await self._deletion.schedule(organizer, *numbers)
         await self._store.remove(organizer, event.id, [email for _, email, _ in batch])
+        await self._store.add_told(organizer, event.id, len(batch))
         await self._store.sales.change(
             record, AwaitedSale(max(numbers)), due_ms=self._clock.now_ms() + _PAUSE_MS
         )

@@ -137,7 +137,7 @@ class SignUpPages:
     @html_page("POST", "/f/{proof}", "signUpConfirmation", Audience.ADDRESSEE, "sign_up_link_over")
     async def confirmation(self, request: HttpRequest) -> HttpResponse:
         """Show the wording with a button, or store what the button confirms."""
-        sign_up = self._mails.tokens.read(request.params["proof"])
+        sign_up = await self._followers.links.read(request.params["proof"])
         subject = await self._subject(request, sign_up.organizer, sign_up.event)
         if subject.is_too_late:
             return self._pages.redirect(request, subject.path)
@@ -159,12 +159,12 @@ class SignUpPages:
         "confirmSignUp",
         "Confirm following, or waiting for a sale",
         PUBLIC,
-        "The proof ends the path of the mailed link. Stores the wording that the link's page shows.",
+        "The proof ends the path of the mailed link, and works once. Stores the wording of the link's page.",
         open_to=Audience.ADDRESSEE,
         problems=("not_found", "sign_up_link_over", "too_many_sign_ups"),
     )
     async def confirm(self, request: HttpRequest) -> None:
-        sign_up = self._mails.tokens.read(request.params["proof"])
+        sign_up = await self._followers.links.read(request.params["proof"])
         subject = await self._subject(request, sign_up.organizer, sign_up.event)
         if subject.is_too_late:
             raise Problem("not_found")
@@ -181,6 +181,7 @@ class SignUpPages:
             await self._confirmations.confirm(organizer, email, language, wording)
         else:
             raise Problem("too_many_sign_ups")
+        await self._followers.links.use_up(sign_up)
 
     async def _send_link(self, request: HttpRequest, subject: _Subject, email: str) -> None:
         sign_up = SignUp(subject.organizer, email_spellings("/email", email)[0], subject.event)

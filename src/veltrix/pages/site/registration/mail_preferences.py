@@ -19,6 +19,7 @@ from msgspec import Meta
 
 from veltrix.domain.credentials import Signer
 from veltrix.domain.mail.spec import CATEGORIES, MESSAGES, NEWS, OPTIONAL_CATEGORIES
+from veltrix.features.followers.settings import FollowSettingsStore
 from veltrix.features.followers.unsubscriptions import Unsubscriptions
 from veltrix.features.messaging.suppressions import address_hashes, suppressions_of
 from veltrix.features.registrations.access import RegistrationAccess
@@ -79,22 +80,23 @@ class MailPreferencePages:
         settings: LiveSettings,
         signer: Signer,
         notification_ports: NotificationPorts,
-        hashes: AddressHashes,
         pages: Pages,
         registrations: RegistrationOperations,
         tickets: ResendTicketsOperations,
         unsubscriptions: Unsubscriptions,
+        follow_settings: FollowSettingsStore,
     ) -> None:
         self._vault = vault
         self._clock = clock
         self._settings = settings
         self._signer = signer
         self._notification_ports = notification_ports
-        self._hashes = hashes
+        self._hashes = AddressHashes.from_secret(signer.secret)
         self._pages = pages
         self._registrations = registrations
         self._tickets = tickets
         self._unsubscriptions = unsubscriptions
+        self._follow_settings = follow_settings
 
     @_preferences_page("GET", _UNSUBSCRIBE_ROUTE, "unsubscribePage", Audience.SUBSCRIBER)
     async def show_by_token(self, request: HttpRequest) -> HttpResponse:
@@ -269,9 +271,17 @@ class MailPreferencePages:
         suppressed_categories = {suppression.category for suppression in suppressions}
         link_category = request.params.get("category", MESSAGES)
         shown_categories = CATEGORIES if link_category in CATEGORIES else (link_category,)
-        stops_messages_too = link_category == NEWS and MESSAGES in suppressed_categories
-        if stops_messages_too and not await self._unsubscriptions.followers.get_by_hash(*recipient):
-            shown_categories = (MESSAGES,)  # news stays off until messages are turned on
+        # Stopping news ends following and consents, and allowing it again restores neither.
+        is_news_without_following = link_category == NEWS and not (
+            await self._unsubscriptions.followers.get_by_hash(*recipient)
+        )
+        follow_path = ""
+        if is_news_without_following:
+            done = "allow_news" if done == RECEIVE else done
+            if MESSAGES in suppressed_categories:
+                shown_categories = (MESSAGES,)  # news stays off until messages are turned on
+            if (await self._follow_settings.cached(organizer)).follow:
+                follow_path = f"/follow/{organizer}?lang={language}"
         return self._pages.page(
             request,
             "mail_preferences.html",
@@ -279,6 +289,8 @@ class MailPreferencePages:
             path=f"{path}?lang={language}",
             back=f"{back}?lang={language}" if back else "",
             nothing=receives_nothing,
+            follow_path=follow_path,
+            is_only_allowed=is_news_without_following,
             said=texts(language, "pages").get(f"mail_done_{done}", ""),
             categories=[
                 {

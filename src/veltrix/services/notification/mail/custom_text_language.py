@@ -264,6 +264,8 @@ class _Checker:
             self._vocabulary.common
             | (self._vocabulary.personal if self._vocabulary.allows_personal else set())
         )
+        if not allowed:
+            raise self._fault(node, "template_no_variables", given=name)
         if name not in self._vocabulary.personal:
             raise self._fault(node, "template_unknown", given=name, expected=", ".join(allowed))
         if not self._vocabulary.allows_personal:

@@ -22,6 +22,7 @@ from veltrix.formats.formatting.email_addresses import mailable_email, stored_em
 from veltrix.formats.formatting.formats import written_language
 from veltrix.observability.logging import get_logger
 from veltrix.ports.notification.accounts import MailAccount
+from veltrix.ports.notification.admin_actions import MessageText
 from veltrix.ports.notification.attachments import Attachment, Attachments
 from veltrix.ports.notification.channel import NOTICE_HEADER, Attempt, Mail, MailTransport
 from veltrix.ports.notification.news import NewsReader
@@ -47,6 +48,7 @@ _LEFT_AUDIENCE: Final = "the person is no longer among those whom the news is fo
 class _News:
     notice: Notice
     reader: NewsReader
+    text: MessageText | None
 
 
 _Content = NoticeData | _News | Mail | NoMessage
@@ -140,12 +142,18 @@ class MailSender:
         for notice in notices:
             by_source[notice.organizer, notice.key_id].append(notice)
         contents: dict[str, _Content] = {}
+        current_texts: dict[MessageText, MessageText] = {}
         store, left = self.stores.news_readers, NoMessage(NoticeStatus.SUPPRESSED, _LEFT_AUDIENCE)
         for (organizer, source), group in by_source.items():
             readers = await store.find(organizer, source, {each.recipient for each in group}) if store else {}
             for notice in group:
                 reader = readers.get(notice.recipient)
-                contents[notice.id] = _News(notice, reader) if reader else left
+                text = self.renderer.messages.news_text(notice, reader.locale) if reader else None
+                if store and text and text not in current_texts:
+                    current_texts[text] = await store.with_current_events(text)
+                contents[notice.id] = (
+                    _News(notice, reader, current_texts[text] if text else None) if reader else left
+                )
         return contents
 
     async def _decrypt_direct_mail(self, notice: Notice) -> Mail | NoMessage:
@@ -162,7 +170,7 @@ class MailSender:
         if isinstance(content, NoticeData):
             content = self._render(content, account.sender if account else "")
         elif isinstance(content, _News):
-            content = self._render_news(content.notice, content.reader, account.sender if account else "")
+            content = self._render_news(content, account.sender if account else "")
         elif isinstance(content, Mail) and account:
             content = with_sender(content, account.sender)
         if isinstance(content, NoMessage):
@@ -174,11 +182,11 @@ class MailSender:
         router = self.stores.router
         return router.servers.send(account, mail) if router and account else self.transport.send(mail)
 
-    def _render_news(self, notice: Notice, reader: NewsReader, sender: str) -> Mail | NoMessage:
-        renderer = self.renderer
+    def _render_news(self, news: _News, sender: str) -> Mail | NoMessage:
+        renderer, notice, reader, text = self.renderer, news.notice, news.reader, news.text
         if reason := renderer.messages.stop_reason(notice, self.data_loader.events.clock.now_ms()):
             return NoMessage(NoticeStatus.SUPPRESSED, reason)
-        text, recipient = renderer.messages.news_text(notice, reader.locale), mailable_email(reader.email)
+        recipient = mailable_email(reader.email)
         if text is None or recipient is None:
             return NoMessage(NoticeStatus.DEAD, "no mail can be written: the text or the address is unusable")
         writer = TemplatePreviews(renderer.sender, renderer.texts)

@@ -518,6 +518,8 @@ def _personal_data(base: Foundation, features: Features) -> list[object]:
             features.names,
             person_lookup(base, features),
             base.stores.memberships,
+            base.stores.followers,
+            base.notification,
         ),
         ConsentOperations(person_lookup(base, features), features.mails.news_consents),
         organization_erasure(base, features),

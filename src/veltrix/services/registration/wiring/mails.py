@@ -34,9 +34,7 @@ class MailParts:
         self.follower_confirmations = Confirmations(
             base.ports.clock, base.stores.followers, base.signer, self.unsubscriptions
         )
-        self.deletion = MailDeletion(
-            base.ports, base.signer, base.notification.notification_settings, base.stores.retries
-        )
+        self.deletion = MailDeletion(base.ports, base.signer, base.notification, base.stores.retries)
         self.membership_proofs = MembershipProofs(
             base.ports.clock,
             base.settings,

@@ -10,6 +10,7 @@ from veltrix.features.invitations.personal_data import InvitationData
 from veltrix.features.invoices.personal_data import InvoiceData
 from veltrix.features.memberships.days import ListDays
 from veltrix.features.memberships.personal_data import MembershipRecords
+from veltrix.features.news.personal_data import NewsMailData
 from veltrix.features.payments.personal_data import (
     BankAccountData,
     PaymentData,
@@ -109,5 +110,6 @@ def personal_data_stores(base: Foundation, features: Features) -> list[PersonalD
         WalletData(features.wallet_updates),
         InvitationData(base.stores.invitations, features.invitations.removal, base.event_cache),
         MessageData(base.ports, base.signer, base.notification),
-        DirectMailData(base.signer, base.notification),
+        DirectMailData(base.ports.clock, base.signer, base.notification),
+        NewsMailData(base.ports.clock, base.signer, base.notification),
     ]

@@ -394,11 +394,11 @@ def preference_pages(base: Foundation, features: Features, pages: Pages) -> list
             base.settings,
             base.signer,
             notification,
-            hashes,
             pages,
             actions,
             resending,
             features.mails.unsubscriptions,
+            base.stores.follow_settings,
         ),
         resending,
     ]

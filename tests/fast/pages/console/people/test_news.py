@@ -38,3 +38,24 @@ async def test_news_that_was_sent_can_be_deleted():
         await asyncio.sleep(5)
         assert "Send again" in await owner.open(owner.page.url.path)
         assert "No messages yet" in await owner.send({"action": "delete"})
+
+
+async def test_a_variable_in_the_subject_is_explained_and_the_count_stays():
+    async with running_console() as (platform, _, sign_in):
+        await follow(platform, "ada", "bob")
+        owner = await sign_in()
+        await owner.open("/console/news/new")
+        fields = CONTENT | {"subject.en": "Hi {{ name }}", "followers": "1", "action": "send"}
+        page = await owner.send(fields, "/console/news/new")
+        assert "this field takes none" in page and "2 people" in page and "one of" not in page
+
+
+async def test_sent_news_links_to_the_sales_from_its_source():
+    async with running_console() as (platform, _, sign_in):
+        event, owner = await platform.open_event(), await sign_in()
+        await owner.open("/console/news/new")
+        fields = CONTENT | {"followers": "1", f"event.{event}": "1", "action": "sure"}
+        await owner.send(fields, "/console/news/new")
+        await asyncio.sleep(5)
+        page = await owner.open(owner.page.url.path)
+        assert "by=referrals" in page and "news-2027-01-13-next-term" in page

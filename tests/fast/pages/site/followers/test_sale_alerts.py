@@ -61,6 +61,10 @@ async def test_one_mail_names_the_opening_and_the_address_is_deleted(platform, e
     assert recipient == ADA and "Monday 1\xa0February, 10:00" in text
     assert await waiting(platform) == {}
     assert len(await alerts_at(platform, "2027-02-01T10:05")) == 1
+    assert (await platform.organizer.get(f"/v1/events/{event}/sale-alerts")).json() == {
+        "waiting": 0,
+        "told": 1,
+    }
     assert (await platform.organizer.get("/v1/followers")).json()["total"] == 0
 
 

@@ -52,12 +52,48 @@ async def test_only_the_button_stores_the_wording_and_the_time(platform):
     link = f"/f/{await mailed_proof(platform)}?lang=de"
     page = await platform.public.get(link)
     assert (await followers(platform))["items"] == []
-    for _ in range(2):
-        assert "Sie folgen jetzt acme" in words((await platform.public.post(link)).text)
+    assert "Sie folgen jetzt acme" in words((await platform.public.post(link)).text)
     (follower,) = (await followers(platform))["items"]
     assert (follower["email"], follower["language"]) == (ADA, "de")
     assert follower["wording"].startswith("Ich möchte E-Mails") and follower["wording"] in words(page.text)
     assert follower["confirmed_at"].startswith("2027-01-13T10:0")
+
+
+async def requested_link(platform, path="/follow/acme"):
+    await platform.public.post(path, data={"email": ADA})
+    return f"/f/{await mailed_proof(platform)}"
+
+
+async def assert_dead(platform, link):
+    for method in "GET", "POST":
+        page = await platform.public.request(method, link)
+        assert page.status_code == 410 and ADA not in page.text and 'href="/e/acme?' in page.text
+
+
+async def test_a_link_works_once_and_leaves_the_links_of_other_sign_ups(platform):
+    alert = await requested_link(platform, f"/sale-alert/{await platform.open_event(**LATER_SALE)}")
+    for link in await requested_link(platform), alert:
+        assert (await platform.public.post(link)).status_code == 200
+        await assert_dead(platform, link)
+
+
+@pytest.mark.parametrize("ending", ["erasure", "removal", "unsubscription"])
+async def test_an_unused_link_ends_with_the_following(platform, ending):
+    await sign_up(platform, ADA)
+    wall_clock.advance(3_600_000)
+    link = await requested_link(platform)
+    assert (await platform.public.get(link)).status_code == 200
+    (follower,) = (await followers(platform))["items"]
+    if ending == "erasure":
+        await platform.organizer.post("/v1/people/erasures", json={"email": ADA})
+        await asyncio.sleep(3)
+    elif ending == "removal":
+        await platform.organizer.delete(f"/v1/followers/{follower['id']}")
+    else:
+        token = platform.signer.unsubscribe_token("acme", follower["id"], "news")
+        await platform.public.post(f"/u/acme/news/{token}", data={"category": "news", "choice": "stop"})
+    await assert_dead(platform, link)
+    assert (await followers(platform))["total"] == 0
 
 
 async def test_the_form_answers_alike_for_a_follower_and_a_stranger(platform):
@@ -82,8 +118,8 @@ async def test_nothing_is_left_of_an_unconfirmed_address_after_a_week(platform):
     wall_clock.advance(WEEK_MS)
     await asyncio.sleep(WORK_SLEEP_MAX_S)
     assert (await platform.public.post(link)).status_code == 410
-    (mail,) = await platform.notification_settings.actions(0, 10)
-    assert not mail.payload
+    actions = await platform.notification_settings.actions(0, 10)
+    assert actions and not any(action.payload for action in actions)
 
 
 async def test_a_mailbox_gets_few_links_and_can_still_get_its_tickets_again(platform):
