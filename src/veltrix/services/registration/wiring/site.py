@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 from veltrix.features.printing.certificates import certified_tickets
-from veltrix.formats.encoding.encryption import AddressHashes
 from veltrix.pages.site.common.announcements import HolderAnnouncements
 from veltrix.pages.site.common.pages import Pages
 from veltrix.pages.site.common.transferred_tickets import TransferredTickets
@@ -376,7 +375,6 @@ def preference_pages(base: Foundation, features: Features, pages: Pages) -> list
     """Construct the pages for mail preferences and for resending tickets."""
     notification = base.notification
     actions = features.registrations.actions
-    hashes = AddressHashes.from_secret(base.signer.secret)
     resending = ResendTicketsOperations(
         base.ports.queries,
         base.ports.clock,
