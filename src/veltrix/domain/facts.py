@@ -91,7 +91,8 @@ class FactKind(StrEnum):
     EVENT_RESTORED = "event.restored"
     """The event has a new range of invoice numbers after a restore; webhooks do not carry this fact."""
     REGISTRATION_APPLIED = "registration.applied"
-    """Somebody applied. An approval is `confirmed`, `held` or `waitlisted` with the reason `approved`."""
+    """Somebody applied. An approval is `confirmed`, `held` or `waitlisted` with the reason `approved`, or
+    `approved_ahead` if it overtakes the waitlist."""
     REGISTRATION_DECLINED = "registration.declined"
     """The organizer declined an application."""
     EVENT_DAY_MOVED = "event.day_moved"
@@ -127,6 +128,12 @@ APPROVED: Final = "approved"
 
 ADMITTED_AHEAD: Final = "admitted_ahead"
 """The reason why an order is confirmed, held or promoted although it would have had to wait."""
+
+APPROVED_AHEAD: Final = "approved_ahead"
+"""The reason why an application is confirmed or held although it would have had to wait."""
+
+APPROVALS: Final = (APPROVED, APPROVED_AHEAD)
+OVERTAKINGS: Final = (ADMITTED_AHEAD, APPROVED_AHEAD)
 
 APPLICATION_WITHDRAWN: Final = "application_withdrawn"
 """The reason of a cancellation that ended an application."""

@@ -23,7 +23,7 @@ async def end_ticket(player: Player, choose: Chooser):
     leaders = (ticket for ticket in before.tickets if not ticket.keys() & {"part_of", "slot"})
     ticket = choose(leaders, lambda ticket: ticket["category"])
     days = (await player.read(f"/v1/events/{before.event.id}"))["days"]
-    day = choose(day["key"] for day in days[1:] if not day["cancelled"])
+    day = choose(day["key"] for day in days[1:])
     player.narrate(f"{actor} ends {ticket['category']} ticket {ticket['number']} from {day} on.")
     body = {"seat": ticket["number"], "from_day": day}
     response = await player.attempt(None, f"{actor.path}/end-ticket", body)

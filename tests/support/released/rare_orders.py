@@ -144,6 +144,26 @@ def booking_invoices(partition: Partition) -> None:
         sale.submit(commands.IssueInvoice(order, "INV", "en", ENCRYPTED_PAYLOAD, others_due_ms=due_ms))
 
 
+def early_ends(partition: Partition) -> None:
+    """End paid, invoiced and unpaid tickets early, around a day cancelled with or without a refund."""
+    for refund in (False, True):
+        sale = Sale(partition, days=DAYS, ends_local=DAYS[-1].ends_local)
+        paid = sale.order("std", "vip", payment=AT_DOOR, invoice=InvoiceWish("INV", "en", ENCRYPTED_PAYLOAD))
+        sale.pay(paid, 11_000, FIRST_PAYMENT, PROVIDER)
+        unpaid, reserved = sale.order(payment=AT_DOOR), sale.order()
+        ending = commands.EndTicket(paid, sale.ticket_number(paid), "day-3")
+        sale.submit(ending, **AS_HOLDER)
+        sale.submit(replace(ending, ticket_number=99))
+        sale.submit(ending)
+        sale.submit(commands.CancelDay("day-2", refund=refund))
+        for order in (paid, unpaid, reserved):
+            for day in DAYS:
+                sale.submit(commands.EndTicket(order, sale.ticket_number(order), day.key))
+        sale.submit(commands.Move(paid, ending.ticket_number, "vip"))
+        sale.submit(commands.CancelDay("day-3", refund=True))
+        sale.submit(commands.RefundDay(paid, "day-3"), actor=Actor.SYSTEM)
+
+
 SCENARIOS = (
     invalid_options,
     reversed_chargebacks,

@@ -60,6 +60,7 @@ RARE_SCENARIOS: Final = {
     **dict.fromkeys((*rare_orders.SCENARIOS, *rare_seating.SCENARIOS), 12),
     rare_orders.recovered_payments: 14,
     rare_orders.booking_invoices: 14,
+    rare_orders.early_ends: 16,
     **dict.fromkeys(rare_changes.SCENARIOS, rare_changes.FIRST_RULES),
 }
 """Each scenario with its first rules version."""
@@ -359,6 +360,7 @@ def _command_about(registration: str, envelope: Envelope, random: Random) -> com
             commands.CorrectPass(registration, random.choice([-1, 1])),
             commands.Decline(registration, person),
             commands.EndTestMode(registration),
+            commands.EndTicket(registration, ticket_number, "day-2"),
             commands.ExpireHold(registration, random.randint(1, 2)),
             commands.ExtendHold(registration, ttl_s=600),
             commands.IssueInvoice(registration, "INV", "en", payload),

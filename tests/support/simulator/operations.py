@@ -13,6 +13,7 @@ SIMULATED_OPERATIONS = {
     "conference": "addonsRegistration offerTicket acceptOffer",
     "cards": "withdraw",
     "courses": "declineInvitation moveDay cancelDay",
+    "office": "endTicket",
     "draws": "confirmRegistration giveUpBeacon",
     "slots": "cancelSlots",
     "spots": "changeSpots",
@@ -49,7 +50,6 @@ SKIPPED_OPERATIONS = {
     "need a payment of an earlier release": "markTestPayment",
     "take effect only after weeks": "setNameExpiry countExpiredNames",
     "mail a member's code, and store nothing": "sendMembershipCode",
-    "are played by the money stories": "endTicket",
     "stop work": "stopJob stopMessage stopNews",
     "keep followers, which no decision reads": (
         "saveFollowSettings requestFollowing requestSaleAlert confirmSignUp removeFollower"

@@ -15,15 +15,21 @@ from veltrix.domain.values import replace
 
 
 def possible_ends(spec: EventSpec, registration: Registration, ticket: Ticket) -> list[Day]:
-    """Return the days from which the ticket can end: it keeps a bought day, and loses none that was used."""
+    """Return the days from which the ticket can end: it keeps a bought day, and loses none that was used.
+
+    A day that was cancelled without a refund is still part of the price, so it can be the first lost day.
+    """
     if not ticket.admits:
         return []
-    entries = ticket_schedule(spec, registration, ticket)
-    days = [entry.period for entry in entries if not (entry.slot or entry.period.cancelled)]
+    days = [entry.period for entry in ticket_schedule(spec, registration, ticket) if not entry.slot]
     bought, group = bought_days(spec, registration, ticket), registration.group_of(ticket)
-    first_bought = next((index for index, day in enumerate(days) if day in bought), len(days))
-    used = [index for index, day in enumerate(days) if any(member.is_checked_in(day) for member in group)]
-    return days[max([first_bought, *used]) + 1 :]
+    held = [day for day in days if not day.cancelled]
+    first_bought = next((day for day in held if day in bought), None)
+    if first_bought is None:
+        return []
+    used = [day for day in held if any(member.is_checked_in(day) for member in group)]
+    later = days[max(map(days.index, (first_bought, *used))) + 1 :]
+    return [day for day in later if not day.cancelled or (day in bought and not day.refund)]
 
 
 def end_early(spec: EventSpec, after: Registration, ticket: Ticket, from_day: Day) -> None:

@@ -7,7 +7,7 @@ decision raises the capacity to 102 and seats the speakers, so the waitlist neve
 from __future__ import annotations
 
 from veltrix.domain.events.event import PoolSpec
-from veltrix.domain.facts import ADMITTED_AHEAD, FactKind
+from veltrix.domain.facts import ADMITTED_AHEAD, APPROVED, APPROVED_AHEAD, FactKind
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.overtaking import raised_capacities
 from veltrix.domain.rules.context import Context, refused
@@ -30,7 +30,7 @@ def make_room(context: Context, decided: StepResult) -> StepResult:
     raised = raised_capacities(spec, need, {pool: event.pools[pool].taken for pool, _ in need})
     if raised is None:
         return refused(Refusal.FULL, "there is no room, and a seating plan or a time slot fixes the capacity")
-    fact.reason = fact.reason or ADMITTED_AHEAD
+    fact.reason = APPROVED_AHEAD if fact.reason == APPROVED else fact.reason or ADMITTED_AHEAD
     if raised:
         pools = tuple(PoolSpec(pool.key, raised.get(pool.key, pool.capacity)) for pool in spec.pools)
         after = next_event_version(context, spec=replace(spec, pools=pools))

@@ -29,6 +29,7 @@ from veltrix.domain.facts import (
     ADMITTED_AHEAD,
     APPLICATION_WITHDRAWN,
     APPROVED,
+    APPROVED_AHEAD,
     CHARGEBACK,
     CLOCK_CORRECTED,
     CONSENT_WITHDRAWN,
@@ -110,6 +111,7 @@ _REASONS_SHOWN_AS_KIND: Final = frozenset(
         TICKET_ENDED,
         SEATS_CHANGED,
         APPROVED,
+        APPROVED_AHEAD,
         ADMITTED_AHEAD,
         APPLICATION_WITHDRAWN,
         ENTRY_WITHDRAWN,
@@ -152,8 +154,8 @@ _LogPosition = tuple[int, int]
 
 class HistoryEntry(msgspec.Struct, kw_only=True):
     """A history entry. `kind` is that of the fact (`registration.confirmed`), or one of `address_corrected`,
-    `ticket_added`, `approved`, `admitted_ahead` (of the waitlist), `application_withdrawn`,
-    `entry_withdrawn`, `spots_changed`, `mail`, `ticket_ended`, `note.changed` and
+    `ticket_added`, `approved`, `admitted_ahead` or `approved_ahead` (of the waitlist),
+    `application_withdrawn`, `entry_withdrawn`, `spots_changed`, `mail`, `ticket_ended`, `note.changed` and
     `request`: a change by the API's `operation`. `other_refund_account`: the account `iban` was entered for
     refunds, although the money was `paid_from` others.
 

@@ -15,7 +15,7 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import Actor, Envelope
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.facts import APPROVED, Fact, FactKind, NumberedFact
+from veltrix.domain.facts import APPROVALS, Fact, FactKind, NumberedFact
 from veltrix.domain.money.unpaid import (
     mailbox_allowance,
     network_allowance,
@@ -183,10 +183,10 @@ def check_application_answers(facts: Iterable[NumberedFact], notices: Iterable[N
     for numbered in facts:
         fact = numbered.fact
         registration = numbered.fact.registration
-        is_answer = fact.reason == APPROVED or fact.kind is FactKind.REGISTRATION_DECLINED
+        is_answer = fact.reason in APPROVALS or fact.kind is FactKind.REGISTRATION_DECLINED
         if registration is None or not is_answer:
             continue
-        is_approval = fact.reason == APPROVED
+        is_approval = fact.reason in APPROVALS
         reverses_decline = is_approval and was_approved.get(registration.id) is False
         if registration.id in was_approved and not reverses_decline:
             yield f"the application {registration.id} got a second answer"

@@ -21,13 +21,13 @@ from veltrix.domain.commands import Actor, AddTicket, Approve, ChooseAddOn, Enve
 from veltrix.domain.events.event import Event, EventStatus, WaitlistMode
 from veltrix.domain.facts import (
     ADDRESS_CORRECTED,
-    ADMITTED_AHEAD,
-    APPROVED,
+    APPROVALS,
     DAYS_CANCELLED,
     DRAWN,
     ENTRY_REFUSED,
     LAPSED,
     LATE_PAYMENT,
+    OVERTAKINGS,
     SLOT_CANCELLED,
     Fact,
     FactKind,
@@ -348,7 +348,7 @@ def _check_transition(
         return
     if after.version != before.version + 1:
         yield f"version {after.version} after {before.version}"
-    if fact.reason == APPROVED:
+    if fact.reason in APPROVALS:
         yield from _check_approval(fact, before, after)
     elif fact.reason == DRAWN or (before.status is _UNVERIFIED and after.status is not _UNVERIFIED):
         yield from _check_draw_entry(fact, before, after)
@@ -471,7 +471,7 @@ def _check_seat_priority(
 ) -> Iterator[str]:
     """Check that a registration gets only free seats, and overtakes only if an organizer has chosen it."""
     need = model.additional_need(before, after)
-    if fact.reason == ADMITTED_AHEAD and not is_chosen:
+    if fact.reason in OVERTAKINGS and not is_chosen:
         yield "is admitted ahead of the waitlist, without the organizer's choice or ahead of a draw"
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED and before is not None:
         # A transfer has two facts. Remember what the giver releases, to check the recipient's fact next.

@@ -1,7 +1,8 @@
 """Checks events with several days (courses): their period, reminders, refunds and notifications (notices).
 
 The checks replay the facts of a test run and yield a message per violation. When a day is cancelled with a
-refund, each ticket's price must be reduced once by that day's share.
+refund, each ticket's price must be reduced once by that day's share. A ticket that ends early loses the
+shares of its later days, and is not reduced for these days again.
 """
 
 from __future__ import annotations
@@ -14,9 +15,9 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from veltrix.domain.events.event import Event, EventStatus
-from veltrix.domain.facts import FactKind, NumberedFact
+from veltrix.domain.facts import TICKET_ENDED, FactKind, NumberedFact
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.orders.registration import ACTIVE, Registration
+from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.ports.notification.notices import Notice
 
 
@@ -61,7 +62,7 @@ class _Course:
 
 
 def check_days(facts: Sequence[NumberedFact], notices: Iterable[Notice]) -> Iterator[str]:
-    """Check a finished run, in which every ticket is for all days and each event has one reminder."""
+    """Check a finished run, in which every ticket is bought for all days and each event has one reminder."""
     courses: dict[str, _Course] = {}
     for numbered in facts:
         fact = numbered.fact
@@ -104,7 +105,7 @@ def _read_event(course: _Course, numbered: NumberedFact, event: Event) -> Iterat
             change: people for change, people in course.recipients.items() if change.day != day.key
         }
     course.recipients[_change_of(numbered)] = {
-        registration.id: registration.person for registration in active
+        registration.id: registration.person for registration in active if _keeps(registration, day.key)
     }
     if fact.kind is FactKind.EVENT_DAY_MOVED:  # a day moved back to a former time is reminded again
         course.reminded = {(key, start) for key, start in course.reminded if key != day.key}
@@ -112,12 +113,25 @@ def _read_event(course: _Course, numbered: NumberedFact, event: Event) -> Iterat
         buyers = {
             registration for registration, day_keys in course.purchased_days.items() if day.key in day_keys
         }
-        due = {registration for registration in buyers if _has_price(course.registrations[registration])}
+        due = {
+            registration for registration in buyers if _pays_for(course.registrations[registration], day.key)
+        }
         course.refunds[day.key] = _Refund(buyers, due)
 
 
-def _has_price(registration: Registration) -> bool:
-    return registration.payment is not UNSET and any(ticket.price_minor for ticket in registration.tickets())
+def _has_lost(ticket: Ticket, day_key: str) -> bool:
+    return ticket.kept_days is not UNSET and day_key not in ticket.kept_days
+
+
+def _keeps(registration: Registration, day_key: str) -> bool:
+    tickets = registration.tickets()
+    return not tickets or not all(_has_lost(ticket, day_key) for ticket in tickets)
+
+
+def _pays_for(registration: Registration, day_key: str) -> bool:
+    return registration.payment is not UNSET and any(
+        ticket.price_minor and not _has_lost(ticket, day_key) for ticket in registration.tickets()
+    )
 
 
 def _read_registration(course: _Course, numbered: NumberedFact, after: Registration) -> Iterator[str]:
@@ -133,22 +147,50 @@ def _read_registration(course: _Course, numbered: NumberedFact, after: Registrat
         course.purchased_days[after.id] = {
             day.key for day in course.event.spec.coming_days(numbered.log_time_ms)
         }
-    # A person who no longer holds the registration need not be notified.
-    for holders in course.recipients.values():
-        if after.status not in ACTIVE or holders.get(after.id) != after.person:
+    # A person who no longer holds the registration, or has lost the day, need not be notified.
+    for change, holders in course.recipients.items():
+        if (
+            after.status not in ACTIVE
+            or holders.get(after.id) != after.person
+            or not _keeps(after, change.day)
+        ):
             holders.pop(after.id, None)
-    for refund in course.refunds.values():
+    for day_key, refund in course.refunds.items():
         if fact.kind is FactKind.REGISTRATION_RECEIVED:
             for registrations in (refund.buyers, refund.to_reduce, refund.reduced):
                 if course.transfer_source in registrations:
                     registrations.add(after.id)
-        if after.tickets() and not _has_price(after):
+        if after.tickets() and not _pays_for(after, day_key):
             refund.to_reduce.discard(after.id)
     if before is None:
         return
     newly_refunded_days = _refunded_days(after)[len(_refunded_days(before)) :]
     if newly_refunded_days:
         yield from _wrong_reductions(course, newly_refunded_days, before, after)
+    if fact.reason == TICKET_ENDED:
+        yield from _wrong_early_end(course, fact.ticket_number, before, after)
+
+
+def _price_without(course: _Course, registration: Registration, ticket: Ticket, keys: Iterable[str]) -> int:
+    """Return the ticket's price less an equal share for each of these days that it still pays for."""
+    unrefunded = course.purchased_days[registration.id].difference(_refunded_days(registration))
+    paid_days = {key for key in unrefunded if not _has_lost(ticket, key)}
+    price_minor = ticket.price_minor
+    for taken in range(len(paid_days.intersection(keys))):
+        price_minor = price_minor * (len(paid_days) - taken - 1) // (len(paid_days) - taken)
+    return price_minor
+
+
+def _wrong_early_end(
+    course: _Course, number: int | None, before: Registration, after: Registration
+) -> Iterator[str]:
+    """Check that only the ended ticket changes its price, and by the shares of the days that it has lost."""
+    for old, new in zip(before.tickets(), after.tickets(), strict=True):
+        lost = [
+            key for key in course.purchased_days[after.id] if old.number == number and _has_lost(new, key)
+        ]
+        if new.price_minor != (price_minor := _price_without(course, before, old, lost)):
+            yield f"ticket {new.number} of {after.id} does not cost {price_minor} after an early end"
 
 
 def _wrong_reductions(
@@ -159,8 +201,6 @@ def _wrong_reductions(
     retyped_tickets = {
         ticket.number for ticket in after.tickets() if ticket.ticket_type != ticket_types.get(ticket.number)
     }
-    prices = [ticket.price_minor for ticket in before.tickets() if ticket.number not in retyped_tickets]
-    paid_days = len(course.purchased_days[after.id]) - len(_refunded_days(before))
     for key in day_keys:
         refund = course.refunds.get(key)
         if refund is None or after.id not in refund.buyers:
@@ -169,8 +209,11 @@ def _wrong_reductions(
         if after.id in refund.reduced:
             yield f"{after.id} is reduced twice for {key}"
         refund.reduced.add(after.id)
-        prices = [price_minor * (paid_days - 1) // paid_days for price_minor in prices]
-        paid_days -= 1
+    prices = [
+        _price_without(course, before, ticket, day_keys)
+        for ticket in before.tickets()
+        if ticket.number not in retyped_tickets
+    ]
     if prices != [ticket.price_minor for ticket in after.tickets() if ticket.number not in retyped_tickets]:
         yield f"the tickets of {after.id} do not cost {prices} without {', '.join(day_keys)}"
 

@@ -29,7 +29,7 @@ from veltrix.domain.commands import (
     ReversePayment,
 )
 from veltrix.domain.credentials import Signer
-from veltrix.domain.facts import ADMITTED_AHEAD, FactKind, NumberedFact
+from veltrix.domain.facts import OVERTAKINGS, FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id, split_arrival
 from veltrix.domain.orders.registration import Registration, Source
 from veltrix.domain.outcomes import Decision
@@ -477,7 +477,7 @@ async def _history(
     cancel_paths = {f"/v1/registrations/{link_in(exchange)}/withdraw" for exchange in requests}
     cancel_paths.add(f"/v1/events/{view.event.id}/actions")  # the history lacks these cancellations
     has_unrecorded_cancellations = any(exchange.path in cancel_paths for exchange in run.exchanges)
-    has_overtaking = any(fact.fact.reason == ADMITTED_AHEAD for fact in facts)
+    has_overtaking = any(fact.fact.reason in OVERTAKINGS for fact in facts)
     is_stable = not (has_changed_capacity or has_addons or has_unrecorded_cancellations or has_overtaking)
     versions = {
         decision.rules_version

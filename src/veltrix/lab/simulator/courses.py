@@ -104,9 +104,13 @@ class Courses:
     """Simulates the participants and the organizer of courses.
 
     `headers` carry the organizer's key. `recent` has the latest requests that created a registration.
+    With `has_office`, the organizer also ends tickets early, which earlier releases cannot do.
     """
 
-    def __init__(self, cluster: Cluster, headers: dict[str, str], recent: Sequence[Exchange]) -> None:
+    def __init__(
+        self, cluster: Cluster, headers: dict[str, str], recent: Sequence[Exchange], *, has_office: bool
+    ) -> None:
+        self._has_office = has_office
         self._cluster = cluster
         self._headers = headers
         self._recent_registrations = recent
@@ -143,6 +147,9 @@ class Courses:
 
     async def visit(self, random: LightRandom) -> None:
         """Perform one random action as a member of the public, an invitee or the organizer."""
+        if self._has_office and random.random() < 0.2:
+            await self._end_ticket(random)
+            return
         event = random.choice(self._events)
         roll = random.random()
         if roll < 0.4:
@@ -220,6 +227,21 @@ class Courses:
         if random.random() < 0.1:
             requests.append(self._post(random, f"/v1/registrations/{application['link']}/cancel", {}))
         await asyncio.gather(*requests)
+
+    async def _end_ticket(self, random: LightRandom) -> None:
+        """End a ticket from any day but the first, sometimes twice at once."""
+        orders = [exchange.answer["registration"] for exchange in self._recent_registrations]
+        students = [
+            order for order in orders if order["event"] in self._events and order["status"] == "confirmed"
+        ]
+        if not students:
+            return
+        order = random.choice(students)
+        path, number = f"/v1/registrations/{order['id']}/end-ticket", random.choice(order["seats"])["number"]
+        days = [f"day-{2 + random.randrange(DAYS - 1)}" for _ in range(random.choice([1, 2]))]
+        await asyncio.gather(
+            *(self._post(random, path, {"seat": number, "from_day": day}, self._headers) for day in days)
+        )
 
     async def _change_day(self, random: LightRandom, event: str) -> None:
         """Move or cancel a day, sometimes twice at once. The last day is spared, so the event continues."""

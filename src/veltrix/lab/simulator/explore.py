@@ -89,7 +89,8 @@ FEATURES: Final = {
 - `slots`: one more event has time slots. These runs have no rolling upgrade.
 - `spots`: one more event has reserved seats. These runs have no rolling upgrade.
 - `errands`: clients run scripted API calls from `errands.toml`. These runs have no rolling upgrade.
-- `office`: an organizer gives seats ahead of the waitlist. These runs have no rolling upgrade.
+- `office`: an organizer gives seats ahead of the waitlist, and ends tickets of courses early. These runs have
+  no rolling upgrade.
 - `quotas`: mail goes through the organizer's account, which has a quota, an outage and bounces.
 
 Runs with a rolling upgrade start with the previous rules, the others with the newest."""
@@ -305,7 +306,9 @@ async def _run_workload(
         workload.museum = Museum(cluster, workload.headers)
         await workload.museum.publish(cluster.chance.dice("slots to publish"), workload.ask)
     if cluster.shop is not None and "courses" in features:
-        workload.courses = Courses(cluster, workload.headers, recorder.recent_registrations)
+        workload.courses = Courses(
+            cluster, workload.headers, recorder.recent_registrations, has_office="office" in features
+        )
         await workload.courses.publish(cluster.chance.dice("courses to publish"), workload.ask)
     if "draws" in features:
         workload.draws = Draws(cluster, workload.headers)

@@ -1,6 +1,8 @@
 """Tests of ending a ticket from a chosen day. The course has five days, and costs €100."""
 
 import pytest
+from hypothesis import example, given
+from hypothesis import strategies as st
 
 from tests.support.domain.account_laws import check_account
 from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
@@ -32,9 +34,12 @@ SPEC = event_spec(
 
 
 class Course:
-    def __init__(self, *tickets, paid_minor=0, rules=NEWEST_RULES, **options):
+    def __init__(self, *tickets, paid_minor=0, rules=NEWEST_RULES, cancelled=(), **options):
         self.partition = partition_with_rules(rules)
         self.event = self.partition.create(SPEC)
+        for command in cancelled:
+            assert self.partition.submit(command, self.event).decision.refusal is None
+        self.partition.advance_time(1)
         self.id = self.partition.registered(self.event, *(tickets or ["std"]), **options)
         if paid_minor:
             assert self.refusal(RecordPayment(self.id, self.order.person, paid_minor)) is None
@@ -105,6 +110,57 @@ def test_no_day_is_refunded_twice(day, total_minor, ends_first):
     for step in reversed(steps) if ends_first else steps:
         assert step() is None
     assert course.sums() == (total_minor, 0, 10_000 - total_minor, 0)
+
+
+def test_a_day_cancelled_without_a_refund_can_be_the_first_lost_day():
+    course = Course(paid_minor=10_000)
+    course.check_in("day-3")
+    assert course.refusal(CancelDay("day-4", refund=False)) is None
+    assert course.end("day-4") is None
+    assert course.sums() == (6_000, 0, 4_000, 0)
+
+
+KEYS = [day.key for day in DAYS]
+CANCELLATIONS = st.builds(CancelDay, st.sampled_from(KEYS), refund=st.booleans())
+
+
+@given(
+    before_purchase=st.lists(CANCELLATIONS, max_size=1),
+    steps=st.lists(CANCELLATIONS | st.sampled_from(KEYS), max_size=7),
+    classmates=st.integers(0, 1),
+    is_job_late=st.booleans(),
+)
+@example([], [CancelDay("day-4", refund=False), "day-4", CancelDay("day-4", refund=True)], 0, False)
+@example([], [CancelDay("day-2", refund=True), "day-4", CancelDay("day-5", refund=True)], 1, True)
+def test_each_bought_day_is_either_charged_or_refunded_once(before_purchase, steps, classmates, is_job_late):
+    """A step cancels a day, or is the key of a day from which the first ticket ends."""
+    paid_minor = 10_000 * (1 + classmates)
+    course = Course(*["std"] * (1 + classmates), paid_minor=paid_minor, cancelled=before_purchase)
+    cancelled = {command.day for command in before_purchase}
+    bought = set(KEYS) - cancelled
+    refunded, lost = set(), set()
+
+    def run_refund_job():
+        for key in KEYS:
+            assert course.refusal(RefundDay(course.id, key), actor=Actor.SYSTEM) is None
+
+    for step in steps:
+        course.partition.advance_time(1)
+        if isinstance(step, str):
+            keeps_a_lesson = any(key < step for key in bought - cancelled - lost)
+            may_end = keeps_a_lesson and step in bought - refunded - lost
+            assert course.end(step) is (None if may_end else Refusal.NOT_ON_LIST)
+            lost |= {key for key in KEYS if may_end and key >= step}
+        elif course.refusal(step) is None and step.day not in cancelled:
+            cancelled.add(step.day)
+            refunded |= {step.day} if step.refund else set()
+        if not is_job_late:
+            run_refund_job()
+    run_refund_job()
+    charged_days = [bought - refunded - lost, *[bought - refunded] * classmates]
+    prices = [10_000 * len(days) // len(bought) for days in charged_days]
+    assert [ticket.price_minor for ticket in course.order.items] == prices
+    assert course.sums() == (sum(prices), 0, paid_minor - sum(prices), 0)
 
 
 def test_a_ticket_can_end_earlier_still_but_gets_no_day_or_price_back():

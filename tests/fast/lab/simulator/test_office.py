@@ -1,4 +1,4 @@
-"""Runs the fault simulator on seeds in which an organizer gives seats ahead of the waitlist."""
+"""Runs the fault simulator on seeds in which an organizer overtakes the waitlist, or ends tickets early."""
 
 from collections import Counter
 from itertools import islice
@@ -6,7 +6,8 @@ from itertools import islice
 import pytest
 
 from veltrix.domain.commands import Approve, Register
-from veltrix.domain.facts import ADMITTED_AHEAD
+from veltrix.domain.facts import ADMITTED_AHEAD, TICKET_ENDED
+from veltrix.domain.money import early_end
 from veltrix.lab.invariants.capacity import check_seats
 from veltrix.lab.simulator import checks
 from veltrix.lab.simulator.explore import FIRST_OFFICE_SEED, run, seeds_with
@@ -29,3 +30,23 @@ def test_invariants_hold_while_the_organizer_overtakes(monkeypatch, full: bool):
         assert run(seed, seconds=10.0).complaints == [], f"veltrix simulate replay {seed} --seconds 10"
     assert min(admissions[Approve], admissions[Register]) > 0
     assert any("a newcomer gets seats" in complaint for complaint in complaints_without_choice)
+
+
+def test_invariants_hold_while_tickets_end_early(monkeypatch, full: bool):
+    """The same run must break the invariants if an ended ticket keeps its price."""
+    seeds_with_ends = set()
+    check_days = checks.check_days
+
+    def check_and_note(facts, notices):
+        if any(numbered.fact.reason == TICKET_ENDED for numbered in facts):
+            seeds_with_ends.add(seed)
+        return check_days(facts, notices)
+
+    monkeypatch.setattr(checks, "check_days", check_and_note)
+    for seed in islice(seeds_with(["office", "courses"], FIRST_OFFICE_SEED), 30 if full else 4):
+        assert run(seed, seconds=10.0).complaints == [], f"veltrix simulate replay {seed} --seconds 10"
+    monkeypatch.setattr(
+        early_end, "price_excluding_days", lambda spec, order, ticket, days: ticket.price_minor
+    )
+    complaints = (text for seed in sorted(seeds_with_ends) for text in run(seed, seconds=10.0).complaints)
+    assert any("after an early end" in text for text in complaints)

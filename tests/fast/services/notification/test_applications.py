@@ -19,7 +19,7 @@ from veltrix.domain.commands import (
     ExpireHold,
     RecordPayment,
 )
-from veltrix.domain.events.event import BankTransfer, OnlinePayment, PaymentTerms
+from veltrix.domain.events.event import BankTransfer, OnlinePayment, PaymentTerms, PoolSpec
 from veltrix.formats.encoding.encryption import Person
 
 BANK_ACCOUNT = BankTransfer("Friends of Autumn", "DE02120300000000202051", days=14)
@@ -58,6 +58,16 @@ async def test_an_approval_is_sent_at_once(payment):
     await harness.submit(Approve(ada.id), ada.event)
     _, approved = await mails(harness)
     assert "approved" in approved
+
+
+async def test_an_approval_ahead_of_the_waitlist_is_announced_as_an_approval():
+    harness, ada = await set_up_application(pools=(PoolSpec("main", 1),))
+    bo = await harness.register(ada.event, "Bo")
+    await harness.submit(Approve(bo.id), ada.event)
+    await mails(harness)
+    await harness.submit(Approve(ada.id, ahead_of_waitlist=True), ada.event)
+    *_, approved = await mails(harness)
+    assert "Ada" in approved and "approved" in approved
 
 
 async def test_decline_mail_includes_the_organizers_note():

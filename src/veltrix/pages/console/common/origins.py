@@ -7,11 +7,11 @@ from typing import Final
 
 from veltrix.pages.console.common.pages import Visitor
 
-_EVENT_PAGE: Final = re.compile(r"/console/events/\w+(/settings)?", re.ASCII)
+_EVENT_PAGE: Final = re.compile(r"/console/events/\w+(/settings|/people/\w+)?", re.ASCII)
 
 
 def origin_of(visitor: Visitor) -> str:
-    """Return the `back` parameter if it is an event's overview or settings page, else an empty string."""
+    """Return the `back` parameter if it is an event's overview, settings or order page, else nothing."""
     origin = visitor.query.get("back", "")
     return origin if _EVENT_PAGE.fullmatch(origin) else ""
 

@@ -9,6 +9,7 @@ scan at the door in the meantime therefore stays.
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
@@ -130,12 +131,24 @@ class ClassListPages(PageGroup):
                 for day in reversed(days)
             ],
             tickets=tickets,
+            labels=_labels(visitor, tickets),
             present=present,
             fields=fields or {f"came.{number}": "1" for number in present},
             action=_path(visitor, chosen, cursor),
             first=_path(visitor, chosen) if cursor else "",
             more=_path(visitor, chosen, next_cursor) if next_cursor else "",
         )
+
+
+def _labels(visitor: Visitor, tickets: list[DoorTicket]) -> dict[int, str]:
+    """Return each ticket's name by its number. A name that several tickets share gets the number too."""
+    counts = Counter(ticket.name for ticket in tickets)
+    labels = {}
+    for ticket in tickets:
+        name = ticket.name or visitor.text["doors"]["erased"]
+        number = visitor.text["applications"]["attendee"].format(number=ticket.ticket_number)
+        labels[ticket.ticket_number] = f"{name} · {number}" if counts[ticket.name] > 1 else name
+    return labels
 
 
 def _has_opened(spec: EventSpec, day: Day, now_ms: int) -> bool:

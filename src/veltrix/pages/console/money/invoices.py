@@ -7,6 +7,7 @@ from urllib.parse import quote
 
 import msgspec
 
+from veltrix.features.invoices.issuer import InvoiceDetailsOperations
 from veltrix.features.invoices.number_prefixes import Prefix
 from veltrix.features.invoices.operations import InvoiceList
 from veltrix.features.tasks.kinds import TaskKind
@@ -18,7 +19,9 @@ from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.confirmation import ask_confirmation
 from veltrix.pages.console.common.events import read_event
 from veltrix.pages.console.common.invoice_details import document_words
+from veltrix.pages.console.common.origins import with_origin
 from veltrix.pages.console.common.pages import (
+    ConsolePages,
     Fields,
     PageGroup,
     Visitor,
@@ -33,6 +36,10 @@ _FILE_FORMATS: Final = ("pdf", "xml")
 
 
 class InvoicePages(PageGroup):
+    def __init__(self, console: ConsolePages, details: InvoiceDetailsOperations) -> None:
+        super().__init__(console)
+        self._details = details
+
     @console_page(
         "GET", "/events/{event}/people/{registration}/invoices/{invoice}/{form}", "invoiceFile", Scope.READ
     )
@@ -46,7 +53,11 @@ class InvoicePages(PageGroup):
 
     @console_page("GET", "/events/{event}/people/{registration}/invoices", "writeInvoice", Scope.WRITE)
     async def form(self, visitor: Visitor) -> HttpResponse:
-        return await _invoice_dialog(visitor, None)
+        """The form for the buyer's address. Until invoices are set up, it leads to their setup."""
+        is_set_up = await self._details.exist(visitor.member.organizer)
+        if not is_set_up and visitor.api.may(Scope.ADMIN):
+            return visitor.redirect(with_origin("/console/invoices", _person_path(visitor)))
+        return await _invoice_dialog(visitor, None, is_set_up=is_set_up)
 
     @console_form("/events/{event}/people/{registration}/invoices", "writeInvoiceForm", Scope.WRITE)
     async def write(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -88,7 +99,7 @@ class InvoicePages(PageGroup):
 
 
 async def _invoice_dialog(
-    visitor: Visitor, fields: Fields | None, problem: Problem | None = None
+    visitor: Visitor, fields: Fields | None, problem: Problem | None = None, *, is_set_up: bool = True
 ) -> HttpResponse:
     """Render the invoice form, by default prefilled with the buyer of the last or requested invoice."""
     event = await read_event(visitor)
@@ -105,6 +116,7 @@ async def _invoice_dialog(
         problem,
         i=document_words(visitor, receipts=invoices.receipts),
         listed=invoices,
+        is_set_up=is_set_up,
         replaces=bool(buyers),
         event=event,
         back=_person_path(visitor),

@@ -169,8 +169,9 @@ def _ticket_kinds(event: EventOut, fields: Fields) -> tuple[str, ...]:
 
 
 def _languages(visitor: Visitor, event: EventOut) -> list[str]:
-    """Return the languages in which the event is offered, beginning with that of its title."""
-    return sorted(event.languages or visitor.offered_languages, key=lambda tag: tag != event.title.default)
+    """Return all languages of mails, beginning with those of the event's pages, and first its title's."""
+    offered = sorted(event.languages or visitor.offered_languages, key=lambda tag: tag != event.title.default)
+    return list(dict.fromkeys((*offered, *language_names())))
 
 
 def _slot_request(event: EventOut, slot: str, type_key: str) -> tuple[dict[str, object], list[str]]:

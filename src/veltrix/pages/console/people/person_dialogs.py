@@ -150,14 +150,18 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
 
 
 async def _end_form(visitor: Visitor, queries: Queries, order: Order, fields: Fields) -> _Form:
-    """Prepare the choice of the first day that a ticket loses, and suggest the next day."""
+    """Prepare the choice of the first day that a ticket loses, and suggest the one after the last held day."""
     view = await queries.event(order.event.id)
     stored = await queries.registration(order.registration.id)
     if view is None or stored is None:
         raise Problem("not_found")
     days = end_options(visitor, view.event, stored, fields)
-    coming_keys = (day.key for day in view.event.spec.coming_days(visitor.fmt.now_ms) if day.key in days)
-    return {"from_day": next(coming_keys, "")}, {"days": list(days.items())}
+    spec = view.event.spec
+    coming = spec.coming_days(visitor.fmt.now_ms)
+    held = [day for day in spec.scheduled_days() if day not in coming]
+    later = spec.days[spec.days.index(held[-1]) + 1 :] if held else spec.days
+    later_keys = (day.key for day in later if day.key in days)
+    return {"from_day": next(later_keys, "")}, {"days": list(days.items())}
 
 
 async def _seats_form(visitor: Visitor, order: Order, fields: Fields) -> _Form:

@@ -31,10 +31,11 @@ def end_options(visitor: Visitor, event: Event, registration: Registration, fiel
     """Return the labels, by key, of the days from which the form's ticket can end."""
     spec = event.spec
     ticket = active_ticket(registration, whole_number(fields.get("seat", "")) or 0)
-    return {
-        day.key: visitor.fmt.day(spec.starts_ms(day), spec.time_zone, weekday=True)
-        for day in (possible_ends(spec, registration, ticket) if ticket else ())
-    }
+    labels = {}
+    for day in possible_ends(spec, registration, ticket) if ticket else ():
+        date = visitor.fmt.day(spec.starts_ms(day), spec.time_zone, weekday=True)
+        labels[day.key] = visitor.text["person"]["end_cancelled"].format(day=date) if day.cancelled else date
+    return labels
 
 
 async def describe_end(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> str:

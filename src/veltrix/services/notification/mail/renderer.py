@@ -25,7 +25,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.draws.protocol import entry_id
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.facts import (
-    APPROVED,
+    APPROVALS,
     DRAWN,
     INVITATION_DECLINED,
     LATE_PAYMENT,
@@ -398,9 +398,9 @@ def _variant(
         variant = variant._replace(holder=holder, has_new_join_url=changes_only_join_url(data.fact))
     if any(ticket.is_paid_elsewhere for ticket in registration.priced_units(with_ended=True)):
         variant = variant._replace(paid_elsewhere=True)
-    if data.fact.reason == APPROVED or person.decline_note:
+    if data.fact.reason in APPROVALS or person.decline_note:
         variant = variant._replace(
-            approved=data.fact.reason == APPROVED, has_decline_note=bool(person.decline_note)
+            approved=data.fact.reason in APPROVALS, has_decline_note=bool(person.decline_note)
         )
     # The registration takes part in a draw.
     if registration.entry:
@@ -624,7 +624,7 @@ def _addons(ticket_number: int, data: NoticeData, kind: NoticeKind) -> tuple[Add
             status_label = "unpaid"
         # A sold-out add-on is mentioned only when the registration is new, approved or drawn.
         elif addon.status is AddOnStatus.FULL and (
-            registration.version == 1 or data.fact.reason in (APPROVED, DRAWN)
+            registration.version == 1 or data.fact.reason in (*APPROVALS, DRAWN)
         ):
             status_label = "full"
         else:

@@ -6,6 +6,7 @@ from typing import Final
 
 from veltrix.domain.identifiers import EVENT
 from veltrix.features.door.access import DoorAccess
+from veltrix.features.invoices.issuer import InvoiceDetailsOperations
 from veltrix.features.messaging.direct_mails import DirectMailer
 from veltrix.features.organizers.record_copies import RecordCopier
 from veltrix.foundation.jobs.runner import JobRunner
@@ -153,7 +154,6 @@ _PAGES: Final = (
     AccountingPages,
     BankFilePages,
     PaymentAccountPages,
-    InvoicePages,
     InvoiceSettingPages,
     MonthlyBookPages,
     UnaccountedPages,
@@ -184,6 +184,7 @@ class Console:
         mailer: DirectMailer,
         jobs: JobRunner,
         copier: RecordCopier,
+        invoice_details: InvoiceDetailsOperations,
     ) -> None:
         provider = base.identity_provider
         console = _console_pages(base, sign_ins, jobs)
@@ -217,6 +218,7 @@ class Console:
             OverviewPages(console, base.event_cache),
             PersonPages(console, base.ports.queries),
             AddPersonPages(console, base.ports.queries),
+            InvoicePages(console, invoice_details),
             *_door_pages(base, console, door),
             *([] if openid is None else [openid]),
             CopyPages(console, copier, base.stores.presentations),

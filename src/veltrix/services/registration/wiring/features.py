@@ -443,7 +443,7 @@ class Features:
         )
         self.door_access = _door_access(base, self.door_tickets)
         copier = self._build_copier(base)
-        self.console = _console(base, self.door_access, self.mails, self.jobs.runner, copier)
+        self.console = _console(base, self.door_access, self.mails, self.jobs.runner, copier, self.invoices)
         alerts = None if self.console is None else self.console.low_booking_alerts
         self.bank_refunds = BankRefundParts(base, self.mails, self.invoices)
         refund_files = self.bank_refunds.files
@@ -758,6 +758,13 @@ def _rebookings(
 
 
 def _console(
-    base: Foundation, door: DoorAccess, mails: MailParts, jobs: JobRunner, copier: RecordCopier
+    base: Foundation,
+    door: DoorAccess,
+    mails: MailParts,
+    jobs: JobRunner,
+    copier: RecordCopier,
+    invoices: InvoiceService,
 ) -> Console | None:
-    return None if base.sign_ins is None else Console(base, base.sign_ins, door, mails.mailer, jobs, copier)
+    if base.sign_ins is None:
+        return None
+    return Console(base, base.sign_ins, door, mails.mailer, jobs, copier, invoices.details)

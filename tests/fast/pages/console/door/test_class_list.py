@@ -12,13 +12,22 @@ import pytest
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
+from tests.support.invoices.business import (
+    ADDRESS,
+    SELLER,
+    post_payment,
+    request_invoice,
+    text_of_pdf,
+    workbook_rows,
+)
 from tests.support.platform import order_body
 from tests.support.printing import pages_of, text_of
+from veltrix.formats.formatting.formats import format_day
 from veltrix.ports.members import Role
 
 pytestmark = pytest.mark.extended
 
-STD = {"key": "std", "price": {"amount_minor": 10_000}}
+STD = {"key": "std", "price": {"amount_minor": 10_000}, "tax_percent": 25}
 
 
 def move_to(moment):
@@ -127,6 +136,48 @@ async def test_a_leaver_is_previewed_refunded_and_taken_off_the_list():
         move_to(datetime.fromtimestamp(wall_clock.now_ms() / 1000, UTC) + timedelta(weeks=1))
         page = await (await sign_in()).open(f"/console/events/{event}/class-list")
         assert 'name="came.2"' in page and 'name="came.1"' not in page
+
+
+async def test_tickets_with_the_same_name_show_their_numbers():
+    async with running_course() as (_, sign_in, event, _):
+        office = await sign_in()
+        form = form_of(await office.open(f"/console/events/{event}/add"))
+        await office.send(form | {"name": "Luc Martin", "category": "std", "quantity": "2"})
+        page = await office.open(f"/console/events/{event}/class-list")
+        assert "Luc Martin · Ticket 3" in page and "Luc Martin · Ticket 4" in page
+        assert "Ada ·" not in page
+
+
+async def test_invoice_books_and_certificate_of_a_student_who_leaves_at_a_cancelled_lesson():
+    async with running_course() as (platform, sign_in, event, (ada, _)):
+        api, order = platform.organizer, ada["registration"]["id"]
+        await api.put("/v1/invoice-details", json=SELLER)
+        await post_payment(platform, order, 10_000)
+        await request_invoice(platform, order, ADDRESS)
+        office = await sign_in()
+        for day in "day-1", "day-2":
+            await tick(office, event, day, n1=True)
+        (await api.post(f"/v1/events/{event}/days/day-3/cancel", json={"refund": False})).raise_for_status()
+        page = await office.open(f"/console/events/{event}/people/{order}?open=end-ticket&seat=1")
+        assert form_of(page)["from_day"] == "day-3" and "(cancelled)</option>" in page
+        await office.send(form_of(page) | {"action": "end-ticket"})
+        await post_payment(platform, order, -6_000)
+
+        today = datetime.fromtimestamp(wall_clock.now_ms() / 1000, UTC).date()
+        first, second = (format_day(today - timedelta(days=days_ago), "en") for days_ago in (8, 1))
+        invoice = " ".join(
+            text_of_pdf((await api.get(f"/v1/registrations/{order}/invoices/3/pdf")).content).split()
+        )
+        assert f"Date of service {first} – {second}" in invoice
+        assert "Net €32.00 25% VAT on €32.00 €8.00 Total €40.00 Paid." in invoice
+
+        documents, payments, taxes, _, open_invoices, *_ = await workbook_rows(platform, f"{today:%Y-%m}")
+        assert [row[-3:] for row in documents] == [[80, 20, 100], [-80, -20, -100], [32, 8, 40]]
+        assert [row[-1] for row in payments] == [100, -60]
+        assert (taxes[-1], open_invoices) == (["Together", "EUR", 25, 32, 8, 40], [])
+
+        (certificate,) = pages_of(await api.get(f"/v1/events/{event}/certificates"))
+        assert f"Present on 2 of 4 dates: {first} · {second}" in text_of(certificate)
 
 
 async def test_attendees_download_released_certificates_for_enough_days():

@@ -69,6 +69,21 @@ async def test_waiting_order_is_admitted_and_the_history_names_the_member():
         assert admissions == [("organizer", "The owner")]
 
 
+async def test_the_history_says_that_an_approval_overtook_the_waitlist():
+    async with running_console() as (platform, _, sign_in):
+        event, orders = await event_with_orders(platform, "Ina", "Kim", "Lu", needs_approval=True, **ONE_SEAT)
+        owner, said = await sign_in(), []
+        for order, is_ahead in zip(orders, (True, False, True), strict=True):
+            body = {"ahead_of_waitlist": is_ahead}
+            (
+                await platform.organizer.post(f"/v1/registrations/{order}/approve", json=body)
+            ).raise_for_status()
+            page = await owner.open(f"/console/events/{event}/people/{order}")
+            said.append("Approved, and given a seat out of turn" in page)
+        assert await statuses_and_capacity(platform, event) == (["confirmed", "confirmed", "waitlisted"], 2)
+        assert said == [False, False, True]
+
+
 async def test_full_seating_plan_offers_only_the_waitlist():
     async with running_console() as (platform, _, sign_in):
         event, (_, waiting) = await event_with_orders(platform, "Ina", "Kim", hall="[main]\nA: 1", **ONE_SEAT)
@@ -143,6 +158,14 @@ async def test_added_guest_gets_the_events_language_and_not_the_consoles(chosen,
         owner.client.headers["accept-language"] = "de"
         await owner.send(form_of(await owner.open(f"/console/events/{event}/add")) | SPEAKER | chosen)
         assert (await orders_by_name(platform, event))["Mo"]["contact"]["locale"] == locale
+
+
+async def test_add_guest_offers_languages_that_the_events_pages_do_not_have():
+    async with running_console() as (platform, _, sign_in):
+        event, _ = await event_with_orders(platform, languages=["en"])
+        page = await (await sign_in()).open(f"/console/events/{event}/add")
+        assert form_of(page)["locale"] == "en"
+        assert '<option value="fr"' in page.split('name="locale"')[1].split("</select>")[0]
 
 
 @pytest.mark.parametrize(
