@@ -445,12 +445,14 @@ def if_cancelled(
     ticket: Ticket | None,
     now_ms: int,
     by: ReturnedBy = ReturnedBy.CONTACT,
+    rules: int = NEWEST_RULES,
 ) -> Registration:
     """Return the registration as it would be after the return of a ticket, or of the whole order for None."""
     registration = _with_day_refunds(event, registration)
     after = _settled_copy(event, registration)
     store_account_fixes(NEWEST_RULES, after)
-    apply_return(event, registration, after, judge_return(event.spec, registration, ticket, now_ms, by))
+    verdict = judge_return(event.spec, registration, ticket, now_ms, by, rules)
+    apply_return(event, registration, after, verdict)
     settle(event, after)
     return after
 

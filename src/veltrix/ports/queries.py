@@ -154,6 +154,10 @@ class Queries(Protocol):
         """Return one event with its numbers."""
         ...
 
+    async def deleted_event(self, event: str) -> Event | None:
+        """Return the last version of an event if it was deleted."""
+        ...
+
     async def open_event_ids(self, limit: int) -> list[str]:
         """Return the ids of the open events of all organizers, by their end and then by id."""
         ...

@@ -25,7 +25,7 @@ SKIPPED_OPERATIONS = {
     "change how pages and documents look": (
         "savePrintDesign saveEventPrintDesign uploadImage saveWebsite saveBranding saveEventBranding "
         "changeLegalTexts saveShortAddress sharePreview endPreview saveInvoicePrefix uploadBlankForm "
-        "savePresentation saveSeriesPresentation"
+        "savePresentation saveSeriesPresentation saveSeriesBranding"
     ),
     "store something that no decision depends on": "changeNote saveDraft removeDraft uploadAnswerFile",
     "submit a part of what `changeEvent` does": (

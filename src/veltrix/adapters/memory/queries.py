@@ -48,6 +48,11 @@ class MemoryQueries:
         row = self._tables.events.get(event)
         return None if row is None or _is_deleted(row) else self._view(row.event)
 
+    async def deleted_event(self, event: str) -> Event | None:
+        self._check_open()
+        row = self._tables.events.get(event)
+        return row.event if row and _is_deleted(row) else None
+
     async def open_event_ids(self, limit: int) -> list[str]:
         self._check_open()
         events = (row.event for row in self._tables.events.values() if row.event.status is EventStatus.OPEN)

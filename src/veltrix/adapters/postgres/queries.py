@@ -125,6 +125,10 @@ SELECT snapshot FROM ledger.registrations
 WHERE event = $1 AND arrival > $2 AND {_NOT_DELETED} ORDER BY arrival LIMIT $3
 """
 # Events whose draw is unfinished. `spec` holds JSON as bytes, and is searched for a marker.
+_DELETED_EVENT: Final = f"""
+SELECT {EVENT_COLUMNS} FROM ledger.events e JOIN ledger.counters c ON c.event = e.id
+WHERE e.id = $1 AND e.status = 'deleted'
+"""
 _PENDING_DRAWS: Final = f"""
 SELECT {EVENT_COLUMNS} FROM ledger.events e JOIN ledger.counters c ON c.event = e.id
 WHERE e.status IN ('open', 'closed') AND position('{PENDING_DRAW}'::bytea IN e.spec) > 0 ORDER BY e.id
@@ -225,6 +229,9 @@ class PostgresQueries:
 
     async def event(self, event: str) -> EventView | None:
         return await self._shared_view(event)
+
+    async def deleted_event(self, event: str) -> Event | None:
+        return next(map(event_of, await self._rows(_DELETED_EVENT, event)), None)
 
     async def open_event_ids(self, limit: int) -> list[str]:
         query = "SELECT id FROM ledger.events WHERE status = 'open' ORDER BY ends_ms, id LIMIT $1"

@@ -65,6 +65,9 @@ _OPEN_EVENTS: Final = """
 SELECT id FROM events INDEXED BY events_by_end
 WHERE status IN ('open', 'closed') AND status <> 'closed' ORDER BY ends_ms, id LIMIT ?
 """
+_DELETED_EVENT: Final = f"""
+SELECT {EVENT_COLUMNS} FROM events e JOIN counters c ON c.event = e.id WHERE e.id = ? AND e.status = 'deleted'
+"""
 _PENDING_DRAWS: Final = f"""
 SELECT {EVENT_COLUMNS} FROM events e INDEXED BY events_by_end CROSS JOIN counters c ON c.event = e.id
 WHERE e.status IN ('open', 'closed') AND instr(e.spec, CAST('{PENDING_DRAW}' AS BLOB)) ORDER BY e.id
@@ -227,6 +230,9 @@ class SqliteQueries:
         if cached and self._snapshots.rows(_NEXT_OFFSET, (cached.partition,)) == [(cached.next_offset,)]:
             return cached
         return self._one_event(f"{_SELECT_EVENTS} WHERE e.id = ? AND {_EVENT_NOT_DELETED}", event)
+
+    async def deleted_event(self, event: str) -> Event | None:
+        return next(map(self._decode_event, self._snapshots.rows(_DELETED_EVENT, (event,))), None)
 
     async def open_event_ids(self, limit: int) -> list[str]:
         return [event for (event,) in self._snapshots.rows(_OPEN_EVENTS, (limit,))]

@@ -99,21 +99,29 @@ class ScheduleMove(NamedTuple):
 
     old: Day
     new: Day
+    old_zone: str
+    """The time zone of `old`, which differs from the event's after a correction."""
 
 
 def schedule_moves(event: Event, schedule: Sequence[ScheduleEntry], version: int) -> tuple[ScheduleMove, ...]:
     """Return the days and slots in an attendee's schedule that moved in event `version` or later."""
     previous = {time.key: time for time in event.moves.previous if time.version >= version}
+    zone = event.spec.time_zone
+    time_changes = (change for change in changes_since(event, version) if change.aspect is ChangeAspect.TIME)
+    old_zone = next((change.time_zone for change in time_changes if change.time_zone != zone), zone)
     moves = []
     for period, _, slot in schedule:
-        time = previous.get(slot.row.key if slot else period.key)
-        if period.cancelled or not time:
+        if period.cancelled or not period.key:
             continue
-        offset_ms = _previous_offset_ms(time, slot) if slot else 0
-        starts = local_time(time.starts_ms + offset_ms, event.spec.time_zone)
-        ends = local_time(time.ends_ms + offset_ms, event.spec.time_zone)
-        if slot is None or (starts, ends) != _times(period):  # a row may have moved only in part
-            moves.append(ScheduleMove(Day(period.key, starts, ends), period))
+        old = period
+        if time := previous.get(slot.row.key if slot else period.key):
+            offset_ms = _previous_offset_ms(time, slot) if slot else 0
+            starts = local_time(time.starts_ms + offset_ms, old_zone)
+            old = Day(period.key, starts, local_time(time.ends_ms + offset_ms, old_zone))
+        # A row may have moved only in part.
+        has_moved = time is not None and (slot is None or _times(old) != _times(period))
+        if has_moved or old_zone != zone:
+            moves.append(ScheduleMove(old, period, old_zone))
     return tuple(moves)
 
 

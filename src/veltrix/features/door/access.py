@@ -25,7 +25,7 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.events.local_times import instant_ms
-from veltrix.domain.identifiers import KEY
+from veltrix.domain.identifiers import EVENT, KEY, is_id
 from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.features.door.rights import DoorRights
 from veltrix.features.door.ticket_list import DoorTicketReader
@@ -432,6 +432,20 @@ class DoorAccess:
         series = await self._series.get_cached(organizer, series_id) if series_id else None
         occurrences = [occurrence for occurrence in series.dates if occurrence.event] if series else []
         return sorted(occurrences, key=lambda occurrence: occurrence.starts)
+
+    async def event_for_link(self, event_id: str) -> CachedEvent:
+        """Return the event that a link's URL names. Raises `Problem` unknown_event.
+
+        A link for all dates outlives the date on which it was created, so another replaces a deleted date.
+        """
+        with suppress(Problem):
+            return await self._event_cache.find(event_id)
+        deleted = await self._ports.queries.deleted_event(event_id) if is_id(EVENT, event_id) else None
+        if deleted and deleted.spec.series:
+            for occurrence in reversed(await self.dates_of(deleted.organizer, deleted.spec.series.id)):
+                with suppress(Problem):
+                    return await self._event_cache.find(occurrence.event)
+        raise Problem("unknown_event")
 
     async def find_link(self, cached_event: CachedEvent, secret: str) -> Record[DoorLink] | None:
         """The link with this secret, while it is valid."""

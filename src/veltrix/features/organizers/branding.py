@@ -134,7 +134,7 @@ class BrandingOperations:
         returns="The branding",
     )
     async def read(self, request: HttpRequest) -> BrandingOut:
-        return await self._response(request, event="")
+        return await self.load(request, event="")
 
     @Operation(
         "PUT",
@@ -148,7 +148,7 @@ class BrandingOperations:
         returns="The branding",
     )
     async def save(self, request: HttpRequest, body: BrandingIn) -> BrandingOut:
-        return await self._save(request, event="", body=body)
+        return await self.replace(request, event="", body=body)
 
     @Operation(
         "GET",
@@ -161,7 +161,7 @@ class BrandingOperations:
         problems=("unknown_event",),
     )
     async def read_event(self, request: HttpRequest, event: Event) -> BrandingOut:
-        return await self._response(request, event.id)
+        return await self.load(request, event.id)
 
     @Operation(
         "PUT",
@@ -178,7 +178,7 @@ class BrandingOperations:
     async def save_event(
         self, request: HttpRequest, event: Event, _query: Query, body: BrandingIn
     ) -> BrandingOut:
-        return await self._save(request, event.id, body)
+        return await self.replace(request, event.id, body)
 
     @Operation(
         "GET",
@@ -200,8 +200,8 @@ class BrandingOperations:
         ]
         return HttpResponse(200, text.encode(), headers, b"text/css; charset=utf-8", private=False)
 
-    async def _save(self, request: HttpRequest, event: str, body: BrandingIn) -> BrandingOut:
-        """Validate and save the branding of an event, or of the organizer if `event` is empty."""
+    async def replace(self, request: HttpRequest, event: str, body: BrandingIn) -> BrandingOut:
+        """Validate and save the branding of an event or series, or of the organizer if `event` is empty."""
         organizer = request.organizer_key.organizer
         body.colour = parse_colour(body.colour)
         faults = list(_validate(body, self._settings.current.private_domains))
@@ -233,10 +233,10 @@ class BrandingOperations:
         may_change_invoices = not event and has_scope(request.organizer_key, Scope.ADMIN)
         if may_change_invoices and stored.contact not in ("", previous.contact):
             await self._brandings.share_contact(organizer, stored.contact)
-        return await self._response(request, event)
+        return await self.load(request, event)
 
-    async def _response(self, request: HttpRequest, event: str) -> BrandingOut:
-        """Return the stored branding of an event, or of the organizer if `event` is empty."""
+    async def load(self, request: HttpRequest, event: str) -> BrandingOut:
+        """Return the stored branding of an event or series, or of the organizer if `event` is empty."""
         organizer = request.organizer_key.organizer
         branding = await self._brandings.stored(organizer, event)
         logo, picture = (

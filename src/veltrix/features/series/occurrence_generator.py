@@ -502,8 +502,17 @@ class OccurrenceGenerator:
 
 
 def pending_occurrences(series: Series, now_ms: int) -> list[Occurrence]:
-    """The upcoming occurrences whose event still has to be created or adopted."""
-    return [occurrence for occurrence in upcoming_occurrences(series, now_ms) if not occurrence.fingerprint]
+    """The occurrences whose event still has to be created or adopted. The first event may be running."""
+    occurrences = *running_occurrences(series, now_ms), *upcoming_occurrences(series, now_ms)
+    return [occurrence for occurrence in occurrences if not occurrence.fingerprint]
+
+
+def running_occurrences(series: Series, now_ms: int) -> list[Occurrence]:
+    """The occurrences with an event that have started, but have not yet lasted as long as the template."""
+    local_now = series_local_now(series, now_ms)
+    now = f"{local_now:{LOCAL_TIME_FORMAT}}"
+    earliest = f"{local_now - _regular_length(series.template):{LOCAL_TIME_FORMAT}}"
+    return [date for date in series.dates if date.event and not date.undated and earliest < date.starts < now]
 
 
 def unscheduled_occurrences(series: Series, now_ms: int) -> list[Occurrence]:
@@ -549,5 +558,8 @@ def _late_entry_ms(template: Mapping[str, Any]) -> int:
     """How long after its start an occurrence is listed: until its end, if it has rows of time slots."""
     if not any((item.get("slots") or {}).get("count", 1) > 1 for item in template.get("programme", ())):
         return 0
-    starts, ends = (datetime.fromisoformat(template[name]) for name in ("starts_at", "ends_at"))
-    return (ends - starts) // timedelta(milliseconds=1)
+    return _regular_length(template) // timedelta(milliseconds=1)
+
+
+def _regular_length(template: Mapping[str, Any]) -> timedelta:
+    return datetime.fromisoformat(template["ends_at"]) - datetime.fromisoformat(template["starts_at"])

@@ -10,7 +10,7 @@ from veltrix.features.organizers.presentations import (
     PresentationOut,
 )
 from veltrix.features.series.records import SeriesStore
-from veltrix.features.series.updates import running_update
+from veltrix.features.series.running_updates import running_updates
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.foundation.web.operations import WEBSITE, Operation
@@ -62,10 +62,10 @@ class SeriesPresentationOperations:
     )
     async def save(self, organizer: str, series_id: str, body: PresentationIn) -> PresentationOut:
         # A ticket type that was just added is only in the source of the update, until that job has run.
-        source = await running_update(self._jobs, organizer, series_id)
+        updates = await running_updates(self._jobs, organizer, series_id)
         series = await self._store.find(organizer, series_id)
         ticket_types = [ticket_type["key"] for ticket_type in series.value.template["categories"]]
-        if source:
+        if updates and (source := updates[0].event):
             spec = (await self._event_cache.latest(source)).event.spec
             ticket_types += [ticket_type.key for ticket_type in spec.ticket_types]
         return await self._presentations.replace(organizer, series.id, body, ticket_types)

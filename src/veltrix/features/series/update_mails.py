@@ -15,13 +15,19 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.returns import full_refund_for, used_items
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.slots.schedule import party_schedule, scheduled_for, slots_span
-from veltrix.domain.statement import statement_of
+from veltrix.domain.statement import has_payments, statement_of
 from veltrix.features.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.features.messaging.direct_mail_rendering import DirectMail
 from veltrix.features.messaging.direct_mails import DirectMailer
 from veltrix.features.series.update_recipients import AttendeeOccurrence
 from veltrix.features.series.update_records import What
-from veltrix.formats.formatting.event_changes import NO_CHANGE, ChangeText, change_text
+from veltrix.formats.formatting.event_changes import (
+    NO_CHANGE,
+    ChangeText,
+    change_text,
+    previous_start_text,
+    with_zone_name,
+)
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.mail_cards import EventCard, event_card, event_deadline
 from veltrix.formats.formatting.refund_terms import offer_deadline
@@ -76,6 +82,7 @@ class CancelledOccurrence(NamedTuple):
     booked_with_pass: bool
     transferred: bool = False
     paid_elsewhere: bool = False
+    has_payments: bool = False
 
 
 @dataclass(frozen=True)
@@ -176,6 +183,7 @@ def _format_cancelled(occurrence: AttendeeOccurrence, fmt: Formatter) -> Cancell
         occurrence.holds_pass,
         occurrence.transferred,
         occurrence.registration.has_paid_elsewhere(),
+        has_payments(occurrence.view.event, occurrence.registration),
     )
 
 
@@ -192,18 +200,23 @@ def _format_changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOc
         paid_by_other = bool(occurrence.guest_ticket) or any(
             line.by_previous_holder and line.held_minor for line in statement.payments
         )
-    previous_start = occurrence.previous_start
+    moved_from = ""
+    has_new_zone = False
     if moves := _moved_slots(occurrence):
-        spec = spec.on_day(moves[0].new)
-        previous_start = moves[0].old.starts_local
+        move = moves[0]
+        spec, has_new_zone = spec.on_day(move.new), move.old_zone != spec.time_zone
+        if has_new_zone or move.old.starts_local != move.new.starts_local:
+            moved_from = previous_start_text(move, spec, fmt)
     elif span := slots_span(party_schedule(spec, occurrence.registration)):
-        spec, previous_start = spec.on_day(span), span.starts_local
+        spec = spec.on_day(span)
+    elif spec.starts_local != occurrence.previous_start:
+        moved_from = fmt.when(occurrence.previous_start, spec.time_zone)
     card = event_card(spec, fmt.language, fmt)
     return ChangedOccurrence(
         url=occurrence.link,
-        when=card.when,
+        when=with_zone_name(card.when, spec.time_zone) if has_new_zone else card.when,
         venue=card.venue,
-        moved_from=fmt.when(previous_start, spec.time_zone) if spec.starts_local != previous_start else "",
+        moved_from=moved_from,
         full_refund_until=full_refund_until,
         paid_by_other=paid_by_other,
         join_url=occurrence.calendar[0].join_url if occurrence.calendar else "",

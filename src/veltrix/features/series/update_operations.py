@@ -96,7 +96,7 @@ _EVENT: Final = QueryParam(
     "event", "The event id of the first affected date.", {"type": "string"}, required=True
 )
 _ALL_UPCOMING: Final = QueryParam(
-    "all_upcoming", "`true` includes the upcoming dates before `event`.", {"type": "boolean"}
+    "all_upcoming", "`true` includes the running and upcoming dates before `event`.", {"type": "boolean"}
 )
 _WHAT: Final = QueryParam(
     "what",

@@ -106,7 +106,7 @@ class SeriesUpdateParams(msgspec.Struct, omit_defaults=True):
     rescheduling: RescheduleBody | None = None
     """The source event's request, if the occurrences are rescheduled instead of patched."""
     all_upcoming: bool = False
-    """Whether the update also covers the upcoming occurrences before the source event."""
+    """Whether the update also covers the running and upcoming occurrences before the source event."""
     closure: Closure | None = None
     """Set if the cancellation covers only a period, so that the series goes on."""
     series_texts: dict[str, Any] = {}

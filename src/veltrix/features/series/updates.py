@@ -18,7 +18,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from datetime import datetime, timedelta
 from functools import partial
 from typing import Any, Final, Literal, NamedTuple
 
@@ -27,6 +26,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus, SeriesAnnouncement, SeriesMembership
+from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.money.allocation import rates_of
 from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.rescheduling import time_between
@@ -38,6 +38,7 @@ from veltrix.features.events.copies import body_of_spec, moved_body, spec_of_bod
 from veltrix.features.rescheduling.schemas import RescheduleBody
 from veltrix.features.series.occurrence_generator import (
     OccurrenceGenerator,
+    running_occurrences,
     series_api_key,
     series_local_now,
     upcoming_occurrences,
@@ -56,8 +57,10 @@ from veltrix.features.series.occurrence_settings import (
     zone_patch,
 )
 from veltrix.features.series.records import Occurrence, Series, spec_fingerprint
+from veltrix.features.series.running_updates import RECENT_JOBS
 from veltrix.features.series.schemas import is_manually_edited
 from veltrix.features.series.three_way_merge import merged, merged_hall
+from veltrix.features.series.update_ranges import ended_before, is_in_range, keeps_its_times
 from veltrix.features.series.update_recipients import UpdateRecipients
 from veltrix.features.series.update_records import (
     Inclusion,
@@ -71,7 +74,6 @@ from veltrix.foundation.commands.feature_interfaces import RefundMails
 from veltrix.foundation.jobs.runner import FINAL_JOB_STATUSES, Job, JobContext, JobKind, JobRunner
 from veltrix.foundation.jobs.steps import At, NextStep, Step
 from veltrix.foundation.schemas.events import editable_fields
-from veltrix.foundation.schemas.recurrence import LOCAL_TIME_FORMAT, truncate_recurrence
 from veltrix.foundation.web.form_merging import replacing_patch
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.ports.access import ApiKey
@@ -80,7 +82,6 @@ from veltrix.ports.paging import all_registrations, registration_pages
 from veltrix.ports.queries import EventView, Filter, Queries
 from veltrix.ports.system import Clock
 
-_RECENT_JOBS: Final = 5
 _QUEUE_POLL_MS: Final = 500
 NOTIFIED_FIELDS: Final = frozenset({"starts_at", "ends_at", "time_zone", "venue", "join_url"})
 """Attendees are notified of changes to these fields, as for single events."""
@@ -110,14 +111,6 @@ class FirstOccurrenceUpdate(NamedTuple):
     previous_body: dict[str, Any]
     rescheduling: RescheduleBody | None
     series_texts: dict[str, Any]
-
-
-async def running_update(jobs: JobRunner, organizer: str, series_id: str) -> str:
-    """Return the source event id of the series' unfinished update, or "" if no update is running."""
-    for record in await jobs.records.page(organizer, _RECENT_JOBS, about=series_id):
-        if record.value.status not in FINAL_JOB_STATUSES:
-            return msgspec.convert(record.value.params, SeriesUpdateParams).event
-    return ""
 
 
 class SeriesUpdates:
@@ -168,14 +161,18 @@ class SeriesUpdates:
             codes = with_code_texts(source_view.event.spec, series, cached_event.hashes).access_codes
             if not all(code.encrypted for code in codes):
                 old_values.pop("access_codes", None)  # a code without its text cannot be copied
-        upcoming = upcoming_occurrences(series, self._clock.now_ms())
-        other_upcoming = {occurrence.number for occurrence in upcoming} - {source.number}
+        now_ms = self._clock.now_ms()
         opens = action is What.OPEN
+        upcoming = upcoming_occurrences(series, now_ms)
+        # Publishing a running occurrence would make a course count as begun, and so end its sale.
+        if action is What.CHANGE or (opens and not series.only_together):
+            upcoming = [*running_occurrences(series, now_ms), *upcoming]
+        other_upcoming = {occurrence.number for occurrence in upcoming} - {source.number}
         affected = []
         candidates = upcoming if opens else series.dates
         statuses = (EventStatus.DRAFT,) if opens else _EDITABLE_STATUSES
         for candidate in candidates:
-            in_range = opens or _is_in_range(candidate, source, action)
+            in_range = opens or is_in_range(candidate, source, action)
             in_range |= all_upcoming and candidate.number in other_upcoming
             if not (in_range and candidate.event):
                 continue
@@ -388,7 +385,7 @@ class SeriesUpdates:
         """Return the updates that still have to write to the series, omitting jobs that only have mails
         left.
         """
-        records = await self._jobs.records.page(organizer, _RECENT_JOBS, about=series_id, before=before)
+        records = await self._jobs.records.page(organizer, RECENT_JOBS, about=series_id, before=before)
         return [
             self.job_kind.params_of(job)
             for job in (record.value for record in records)
@@ -436,13 +433,18 @@ class SeriesUpdates:
         """Compute `SeriesUpdateProgress.new_times` for a move of `event` to `times` (start and end)."""
         series = (await self._store.find(organizer, series_id)).value
         source = (await self._event_cache.latest(event)).event
-        move = SeriesMove(series, _source_of(series, event), _start_before(source, times[0]), times)
+        source_occurrence, now_ms = _source_of(series, event), self._clock.now_ms()
+        move = SeriesMove(series, source_occurrence, _start_before(source, times[0]), times)
         new_times = {series_id: move.template_times()}
         for occurrence, view, is_edited in affected:
             await asyncio.sleep(0)
             spec, keeps_own = view.event.spec, is_edited and occurrence.event not in overwritten
             moved = move.times_of(occurrence, spec, keeps_own=keeps_own)
             own_times = spec.starts_local, spec.ends_local
+            if keeps_its_times(occurrence, spec, source_occurrence.at, now_ms):
+                if instant_ms(spec.ends_local, zone or spec.time_zone) <= now_ms:
+                    continue  # it is over in the new time zone, so it cannot be rescheduled
+                moved = None
             if moved not in (None, own_times) or (zone not in ("", spec.time_zone) and spec.has_date()):
                 new_times[occurrence.event] = moved or own_times
         return new_times
@@ -544,7 +546,7 @@ class SeriesUpdates:
 
         def change(current: Series) -> Series:
             if params.what is What.CANCEL:
-                return _ended_before(current, series.dates, source)
+                return ended_before(current, series.dates, source)
             if params.rescheduling:
                 template = moved_body(
                     current.template,
@@ -640,7 +642,10 @@ class SeriesUpdates:
         updated = without_own_edits = _updated_fields(context, occurrence.at, own)
         if own_fields := context.progress.own_fields.get(occurrence.event):
             updated = _updated_fields(context, occurrence.at, own, own_fields)
-        if view.event.spec.postponed_ms:
+        is_running = keeps_its_times(
+            occurrence, view.event.spec, context.progress.source_at, self._clock.now_ms()
+        )
+        if view.event.spec.postponed_ms or is_running:
             updated = {name: value for name, value in updated.items() if name not in TIME_FIELDS}
         if patch := replacing_patch({name: own.get(name) for name in updated}, updated):
             if "form" in patch:
@@ -749,34 +754,6 @@ def _updated_template(context: UpdateContext, series: Series) -> dict[str, Any]:
     updated = series.template | _updated_fields(context, series.model, series.template)
     spec = spec_of_body({name: value for name, value in updated.items() if value is not None})
     return series.template if check_spec(spec) else body_of_spec(spec)
-
-
-def _is_later(occurrence: Occurrence, other: Occurrence) -> bool:
-    """Compare two occurrences by their actual start, which is the order that organizers see."""
-    return (occurrence.starts, occurrence.at) > (other.starts, other.at)
-
-
-def _is_in_range(candidate: Occurrence, first: Occurrence, action: What) -> bool:
-    """Return whether an update that starts at `first` covers `candidate`.
-
-    A change also covers occurrences scheduled after `first`, because it may have moved `first` past them.
-    """
-    if action is What.CANCEL:
-        return not _is_later(first, candidate)
-    return candidate.at > first.at or (candidate.starts > first.at and _is_later(candidate, first))
-
-
-def _ended_before(series: Series, dates: Sequence[Occurrence], occurrence: Occurrence) -> Series:
-    """End the recurrence at an occurrence, but keep all that take place before it."""
-    # The recurrence is cut by planned times (`at`). An occurrence that was planned later but moved before
-    # this one must survive, so the cut lies just after its planned time.
-    ends = [
-        f"{datetime.fromisoformat(earlier.at) + timedelta(minutes=1):{LOCAL_TIME_FORMAT}}"
-        for earlier in dates
-        if _is_later(occurrence, earlier)
-    ]
-    calendar = truncate_recurrence(series.calendar, max([occurrence.at, *ends]), series.zone)
-    return msgspec.structs.replace(series, calendar=calendar)
 
 
 def _cancelled_by_series(view: EventView) -> bool:

@@ -55,7 +55,8 @@ def change_text(
         is_place = change.aspect is ChangeAspect.PLACE
         old, new = _places(change, spec, locale, fmt) if is_place else _times(change, spec, fmt)
         if not is_place and (move := _main_move(reader_moves, change, spec)):
-            old, new = (event_time(spec.on_day(period), fmt) for period in move)
+            before = replace(spec.on_day(move.old), time_zone=move.old_zone)
+            old, new = _compared_times(before, spec.on_day(move.new), fmt)
         notes.append(change.note)
         if spec.postponed_ms and not is_place:
             headlines.append(postponed_text(fmt.language))
@@ -73,8 +74,6 @@ def _main_move(reader_moves: Sequence[ScheduleMove], change: Change, spec: Event
 
     An add-on's slot qualifies only if the event consists entirely of slots.
     """
-    if change.time_zone != spec.time_zone:
-        return None
     for move in reader_moves:
         slot = find_slot(spec, move.new.key)
         is_side_activity = slot and spec.is_addon_row(slot.row) and not has_only_slots(spec)
@@ -92,12 +91,31 @@ def slot_move_lines(reader_moves: Sequence[ScheduleMove], spec: EventSpec, fmt: 
         _join_unique(
             (
                 slot_label(spec, slot, fmt),
-                instead.format(old=fmt.when(old.planned_start, spec.time_zone, short=True)),
+                instead.format(old=previous_start_text(move, spec, fmt, short=True)),
             )
         )
-        for old, new in reader_moves
-        if (slot := find_slot(spec, new.key))
+        for move in reader_moves
+        if (slot := find_slot(spec, move.new.key))
     ]
+
+
+def previous_start_text(move: ScheduleMove, spec: EventSpec, fmt: Formatter, *, short: bool = False) -> str:
+    """Format the start before a move, with its time zone if that was corrected since."""
+    start = fmt.when(move.old.planned_start, move.old_zone, short=short)
+    return start if move.old_zone == spec.time_zone else with_zone_name(start, move.old_zone)
+
+
+def with_zone_name(time: str, zone: str) -> str:
+    """Append the time zone, unless the text names it already, as that of an online event does."""
+    return time if f"({zone}" in time else f"{time} ({zone})"
+
+
+def _compared_times(before: EventSpec, after: EventSpec, fmt: Formatter) -> tuple[str, str]:
+    """Format the old and the new time, with their time zones if those differ."""
+    old, new = event_time(before, fmt), event_time(after, fmt)
+    if before.time_zone == after.time_zone:
+        return old, new
+    return with_zone_name(old, before.time_zone), with_zone_name(new, after.time_zone)
 
 
 def _join_unique(parts: Iterable[str], separator: str = " · ") -> str:
@@ -127,9 +145,7 @@ def _times(change: Change, spec: EventSpec, fmt: Formatter) -> tuple[str, str]:
     before = replace(
         spec, time_zone=change.time_zone, starts_local=change.starts_local, ends_local=change.ends_local
     )
-    old, new = event_time(before, fmt), event_time(spec, fmt)
-    if before.time_zone != spec.time_zone:
-        return f"{old} ({before.time_zone})", f"{new} ({spec.time_zone})"
+    old, new = _compared_times(before, spec, fmt)
     if old == new and (spec.days or change.ends_postponement):  # perhaps several days in between have moved
         return "", event_card(spec, fmt.language, fmt).when
     return old, new

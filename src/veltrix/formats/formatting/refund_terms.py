@@ -112,6 +112,18 @@ def deadline_before_entry(lead_ms: int, language: str) -> str:
     return str(words["until_before_entry"].format(duration=duration))
 
 
+def terms_before_entry(steps: Sequence[PromisedRefund], starts_ms: int, language: str) -> str:
+    """Describe the refund steps of an event with this start, for buyers who have not chosen a slot yet."""
+    page_texts = texts(language, "pages")
+    return " ".join(
+        page_texts["policy_full" if step.percent == _FULL_PERCENT else "policy_part"].format(
+            percent=format_percent(basis_points=step.percent * 100, language=language),
+            deadline=deadline_before_entry(starts_ms - step.until_ms, language),
+        )
+        for step in steps
+    )
+
+
 def offer_deadline(offer: FullRefund, deadline: str, language: str) -> str:
     """Return the formatted `deadline` of a full refund, with a caveat if an earlier start could end it."""
     if offer.earliest_end_ms == offer.until_ms:

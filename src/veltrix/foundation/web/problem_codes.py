@@ -159,6 +159,7 @@ REJECTIONS: Final[dict[str, int]] = {
     "too_many_api_keys": 409,
     "too_many_endpoints": 409,
     "too_many_doors": 409,
+    "dates_updating": 409,
     "too_many_templates": 409,
     "too_many_secrets": 409,
     "precondition_failed": 412,

@@ -245,6 +245,9 @@ class SimLedger:
     async def event(self, event: str) -> EventView | None:
         return await self._read(lambda ledger: ledger.event(event))
 
+    async def deleted_event(self, event: str) -> Event | None:
+        return await self._read(lambda ledger: ledger.deleted_event(event))
+
     async def open_event_ids(self, limit: int) -> list[str]:
         return await self._read(lambda ledger: ledger.open_event_ids(limit))
 

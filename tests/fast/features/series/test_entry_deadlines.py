@@ -145,3 +145,14 @@ async def test_pages_name_the_deadline_of_the_slot():
         order_page = (await platform.public.get(f"/r/{link}/cancel")).text
         assert "refund period is over" not in order_page
         assert "Full refund until" in order_page
+
+
+async def test_pages_name_the_events_deadline_while_the_rules_are_pinned():
+    async with running_platform(rules_version=15) as platform:
+        event = await open_club(platform)
+        link = await paid_court(platform, event, EVENING)
+        advance_clock_to(platform, DAY_BEFORE)
+        for path in f"/e/{event}", f"/r/{link}", f"/r/{link}/cancel":
+            page = await platform.public.get(path)
+            assert page.is_success and "Full refund" not in page.text
+        assert "refund period is over" in page.text

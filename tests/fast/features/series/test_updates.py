@@ -148,7 +148,8 @@ async def test_the_rest_of_a_series_is_cancelled_with_one_mail():
         assert not any(item["extra"] for item in updated)
         ((_, subject, text),) = series_mails(platform)
         assert (subject, text.count("/r/r1")) == ("Cancelled: Party", 2)
-        assert "a refund of what you paid" in " ".join(text.split())
+        assert "switch to another date if one is offered." in " ".join(text.split())
+        assert "refund" not in text, "the tickets were free"
         assert "give your ticket" not in text
 
 

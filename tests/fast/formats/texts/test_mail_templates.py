@@ -253,6 +253,9 @@ DIRECT_MAIL_EXAMPLES = [
     update_mails.SeriesCancelledMail(
         "en", TITLE, [CANCELLED._replace(booked_with_pass=False)], refunded=False
     ),
+    update_mails.SeriesCancelledMail(
+        "en", TITLE, [CANCELLED._replace(booked_with_pass=False, has_payments=True)], refunded=False
+    ),
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED._replace(transferred=True)], refunded=False),
     update_mails.SeriesChangedMail("en", TITLE, [CHANGED, CHANGED._replace(paid_by_other=True)]),
     update_mails.SeriesChangedMail("en", TITLE, [CHANGED._replace(used_tickets="stay_used")]),

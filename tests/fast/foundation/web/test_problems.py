@@ -70,6 +70,7 @@ WITHOUT_TRIGGER = {
     "not_ended_yet",
     "hold_not_due",
     "date_taken",  # test_rebooking.py
+    "dates_updating",  # test_club_changes.py
     "only_together",  # test_booking_actions.py
     "card_used_up",  # test_passes.py
     "card_too_early",

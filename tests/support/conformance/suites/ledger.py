@@ -395,6 +395,9 @@ async def test_deleted_event_frees_its_slug_and_keeps_its_row_for_the_audit(
         )
     ] == [second]
     assert await ledger.adapter.event(first) is None
+    deleted = await ledger.adapter.deleted_event(first)
+    assert deleted is not None and deleted.id == first
+    assert await ledger.adapter.deleted_event(second) is None
     assert len(await ledger_rows(ledger.adapter, "events")) == 2
     await owner.decide(owner.envelope(DeleteEvent(), second))
     third = (await owner.decide(owner.envelope(create_command))).decisions[0]

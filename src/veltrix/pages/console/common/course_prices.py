@@ -10,8 +10,8 @@ from collections.abc import Sequence
 
 from veltrix.domain import limits
 from veltrix.domain.identifiers import SERIES
+from veltrix.features.series.running_updates import running_updates
 from veltrix.features.series.schemas import SeriesDatePage, SeriesOut
-from veltrix.features.series.updates import running_update
 from veltrix.foundation.schemas.events import EventOut, EventPage
 from veltrix.pages.console.common.events import text_of
 from veltrix.pages.console.common.pages import Visitor
@@ -39,7 +39,7 @@ async def events_of_course(visitor: Visitor, series: str) -> dict[str, EventOut]
 
     The result is empty while events are being created or updated, because their total would be wrong.
     """
-    if await running_update(visitor.console.jobs, visitor.member.organizer, series):
+    if await running_updates(visitor.console.jobs, visitor.member.organizer, series):
         return {}
     course = await visitor.api.read(SeriesOut, f"/v1/series/{series}")
     page = await visitor.api.read(SeriesDatePage, f"/v1/series/{series}/dates", limit=limits.PAGE_MAX_ROWS)

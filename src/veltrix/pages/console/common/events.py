@@ -20,7 +20,7 @@ from veltrix.features.events.operations import has_ended_finally
 from veltrix.features.payments.online.accounts import AccountOut
 from veltrix.features.registrations.lists import RegistrationPage
 from veltrix.features.registrations.summaries import EventSummary
-from veltrix.features.series.updates import running_update
+from veltrix.features.series.running_updates import running_updates
 from veltrix.formats.formatting.venues import ONLINE_POOL, Attendance, attendance_with, online_keys_among
 from veltrix.foundation.schemas.events import EventOut, QuestionOut, TicketTypeOut
 from veltrix.foundation.schemas.payment_methods import TextOut
@@ -45,8 +45,8 @@ async def read_event(visitor: Visitor) -> EventOut:
     if series and not (visitor.api.sees(series) and await reader.exists(event.organizer, series)):
         event.series = None
     if event.series:
-        update_source_event = await running_update(visitor.console.jobs, event.organizer, event.series)
-        visitor.is_series_updating = bool(update_source_event)
+        updates = await running_updates(visitor.console.jobs, event.organizer, event.series)
+        visitor.is_series_updating = bool(updates)
     visitor.navigation.may_revive = event.status == "ended" and await _may_revive(visitor, event.id)
     return event
 

@@ -25,7 +25,7 @@ from veltrix.domain.identifiers import SERIES
 from veltrix.domain.rules_versions import Since
 from veltrix.features.memberships.store import MembershipList
 from veltrix.features.messaging.mail_state import MailStates
-from veltrix.features.series.updates import running_update
+from veltrix.features.series.running_updates import running_updates
 from veltrix.formats.formatting.formats import (
     format_percent,
     language_of,
@@ -148,9 +148,9 @@ class Visitor:
         """
         series_id = self.request.params.get("series") or self.request.params["event"]
         # A background job may be copying the settings of one occurrence to the rest of the series.
-        update_source_event = await running_update(self.console.jobs, self.member.organizer, series_id)
-        whole_series = await load_series(self.api, series_id, self.fmt.now_ms, update_source_event)
-        self.is_series_updating = bool(update_source_event)
+        updates = await running_updates(self.console.jobs, self.member.organizer, series_id)
+        whole_series = await load_series(self.api, series_id, self.fmt.now_ms, updates)
+        self.is_series_updating = bool(updates)
         self._is_series_busy = whole_series.is_updating
         self._header = self.navigation.series_header(whole_series)
         return whole_series
@@ -402,7 +402,6 @@ async def _act_on_series(visitor: Visitor) -> bool:
             console.router,
             visitor.member,
             visitor.request,
-            console.brandings,
             whole_series,
             whole_series.model,
             has_series_texts=await console.has_rules(whole_series.model.id, Since.SERIES_TEXTS),

@@ -10,6 +10,7 @@ from datetime import datetime
 from functools import cache
 from typing import NamedTuple
 
+from veltrix.domain.events.programme import EntryHours
 from veltrix.foundation.schemas.events import EventOut, ProgrammeItemOut, SlotRowOut
 from veltrix.foundation.schemas.slots import SlotList, SlotOut
 from veltrix.pages.console.common.events import text_of
@@ -32,6 +33,17 @@ class SlotRowView(NamedTuple):
     def is_closed(self, slot: SlotOut) -> bool:
         """Whether the slot itself was cancelled. A cancellation of its day does not count."""
         return slot_number(slot) in self.settings.closed
+
+    def ticket_types_at(self, slot: SlotOut, event: EventOut) -> list[str]:
+        """Return the keys of the row's ticket types, without those that are limited to other hours."""
+        clock = f"{datetime.fromisoformat(slot.start_time):%H:%M}"
+        excluded = {
+            ticket_type.key
+            for ticket_type in event.ticket_types
+            if ticket_type.addon_to is None and (hours := ticket_type.entry_hours)
+            if not EntryHours(hours.starts, hours.ends).includes(clock)
+        }
+        return [key for key in self.settings.ticket_types if key not in excluded]
 
     @property
     def open_slots(self) -> list[SlotOut]:

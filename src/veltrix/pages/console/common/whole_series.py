@@ -20,8 +20,8 @@ from veltrix.features.series.occurrence_settings import SERIES_TEXTS
 from veltrix.features.series.recurrence_text import describe_recurrence, shift_recurrence
 from veltrix.features.series.schemas import SeriesDateOut, SeriesDatePage, SeriesOut, recurrence_of
 from veltrix.features.series.update_operations import LaterDates
+from veltrix.features.series.update_records import SeriesUpdateParams, What
 from veltrix.formats.formatting.formats import local_datetime
-from veltrix.foundation.records.brandings import BrandingStore, StoredBranding
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.recurrence import LOCAL_TIME_FORMAT
 from veltrix.foundation.web.problems import Problem
@@ -58,6 +58,8 @@ class WholeSeries:
     """Whether a background job is creating or changing occurrences."""
     is_model_edited: bool
     """Whether the model has edits that no running update copies to the series."""
+    is_cancelling: bool
+    """Whether a background job is cancelling occurrences, which may include the model."""
 
     @property
     def path(self) -> str:
@@ -89,12 +91,14 @@ class WholeSeries:
         return describe_recurrence(shift_recurrence(recurrence_of(self.series), moves), language)
 
 
-async def load_series(api: MemberApi, series_id: str, now_ms: int, source: str) -> WholeSeries:
+async def load_series(
+    api: MemberApi, series_id: str, now_ms: int, updates: Sequence[SeriesUpdateParams]
+) -> WholeSeries:
     """Load a series and choose its model. Raises `Problem` unknown_series.
 
-    While a background job copies one occurrence's settings to the others, `source` is that occurrence's event
-    id; otherwise it is empty.
+    `updates` are the unfinished ones, the newest first.
     """
+    source = updates[0].event if updates else ""
     series = await api.read(SeriesOut, f"/v1/series/{series_id}")
     now = f"{local_datetime(now_ms, series.time_zone):{LOCAL_TIME_FORMAT}}"
     query = {"from": now[:10], "limit": limits.PAGE_MAX_ROWS}
@@ -119,8 +123,9 @@ async def load_series(api: MemberApi, series_id: str, now_ms: int, source: str) 
         None if model_occurrence is None else await api.read(EventOut, f"/v1/events/{model_occurrence.event}")
     )
     is_edited = model_occurrence is not None and model_occurrence.by_hand and model_occurrence.event != source
-    is_updating = bool(source) or are_being_created(series, upcoming)
-    return WholeSeries(series, upcoming, model, now, is_updating, is_model_edited=is_edited)
+    is_updating = bool(updates) or are_being_created(series, upcoming)
+    is_cancelling = any(update.what is What.CANCEL for update in updates)
+    return WholeSeries(series, upcoming, model, now, is_updating, is_edited, is_cancelling)
 
 
 def are_being_created(series: SeriesOut, dates: Sequence[SeriesDateOut]) -> bool:
@@ -138,15 +143,13 @@ class SeriesAsEventApi(MemberApi):
         router: InProcessRouter,
         member: Member,
         request: HttpRequest,
-        brandings: BrandingStore,
         whole_series: WholeSeries,
         model: EventOut,
         *,
         has_series_texts: bool,
     ) -> None:
         super().__init__(router, member, request)
-        self._brandings = brandings
-        self._whole_series = whole_series
+        self.whole_series = whole_series
         self.model = model
         self._has_series_texts = has_series_texts
         """Whether the rules version lets the series' texts change without those of the model."""
@@ -168,13 +171,9 @@ class SeriesAsEventApi(MemberApi):
             return await self._json("GET", path)
         response = await super()._json(method, path, body, key=key, query=query, headers=headers)
         if path == self._alias_path:
-            return (
-                response | await self._series_texts() | {"id": self._whole_series.series.id, "series": None}
-            )
+            return response | await self._series_texts() | {"id": self.whole_series.series.id, "series": None}
         if path == f"{self._alias_path}/summary":
             return response | await self._totals()
-        if (method, path) == ("PUT", f"{self._alias_path}/branding"):
-            await self._share_branding()
         return response
 
     async def send(
@@ -188,8 +187,13 @@ class SeriesAsEventApi(MemberApi):
         headers: Mapping[str, str] | None = None,
     ) -> Sendable:
         """Send a request, redirecting those about the series to the model's event."""
-        if method != "GET" and path.startswith(self._alias_path) and path != f"{self._alias_path}/branding":
+        series_path = self.whole_series.api_path
+        if path == f"{self._alias_path}/branding":
+            path = f"{series_path}/branding"
+        if method != "GET" and path.startswith(self._alias_path):
             raise Problem("not_found")  # it would change only one occurrence
+        if (method, path) == ("POST", f"{series_path}/changes") and self.whole_series.is_cancelling:
+            raise Problem("dates_updating")  # the change would start from a model that may be cancelled
         path = path.replace(self._alias_path, f"/v1/events/{self.model.id}")
         return await super().send(method, path, body, key=key, query=query, headers=headers)
 
@@ -200,13 +204,13 @@ class SeriesAsEventApi(MemberApi):
             raise Problem("precondition_failed")
         body = {"event": self.model.id, "patch": patch, "merge": True, "all_upcoming": True}
         body["keep_own_texts"] = self._has_series_texts
-        await self.post(f"{self._whole_series.api_path}/changes", body, key=key)
+        await self.post(f"{self.whole_series.api_path}/changes", body, key=key)
 
     async def _series_texts(self) -> dict[str, Any]:
         """Return the series' title and description, where the model has others."""
-        if not (self._has_series_texts and self._whole_series.is_model_edited):
+        if not (self._has_series_texts and self.whole_series.is_model_edited):
             return {}
-        edits = await self.read(LaterDates, f"{self._whole_series.api_path}/changes", event=self.model.id)
+        edits = await self.read(LaterDates, f"{self.whole_series.api_path}/changes", event=self.model.id)
         return {name: edits.before[name] for name in SERIES_TEXTS if name in edits.before}
 
     async def _totals(self) -> dict[str, Any]:
@@ -216,7 +220,7 @@ class SeriesAsEventApi(MemberApi):
         occurrence where it sold best, because that number limits how the ticket type can be changed.
         """
         registrations, ticket_totals = Counter[str](), list[TicketTotals]()
-        for occurrence in self._whole_series.upcoming:
+        for occurrence in self.whole_series.upcoming:
             if occurrence.status in _EDITABLE_STATUSES and (occurrence.taken or occurrence.waiting):
                 summary = await self.read(EventSummary, f"/v1/events/{occurrence.event}/summary")
                 registrations.update(summary.registrations)
@@ -228,12 +232,3 @@ class SeriesAsEventApi(MemberApi):
             "registrations": dict(registrations),
             "tickets": msgspec.to_builtins([*highest_by_type.values()]),
         }
-
-    async def _share_branding(self) -> None:
-        """Move the branding that was just saved for the model to the series."""
-        organizer = self.model.organizer
-        series_id = self._whole_series.series.id
-        await self._brandings.save(
-            organizer, series_id, await self._brandings.stored(organizer, self.model.id)
-        )
-        await self._brandings.save(organizer, self.model.id, StoredBranding(same_as=series_id))

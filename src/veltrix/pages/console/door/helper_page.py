@@ -159,7 +159,7 @@ class HelperPages(PageGroup):
         self, request: HttpRequest, name: str = "", problem: Problem | None = None
     ) -> HttpResponse:
         """Render the form that asks for the helper's name and, for a series, the occurrence."""
-        cached_event = await self._event_cache.find(request.params["event"])
+        cached_event = await self._devices.access.event_for_link(request.params["event"])
         link = await self._devices.access.find_link(cached_event, request.params["secret"])
         language = self.console.language(request)
         title = cached_event.event.spec.title.best(language)

@@ -19,7 +19,7 @@ from veltrix.foundation.schemas.seat_counts import Seats
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import has_confirmed
-from veltrix.pages.console.common.events import read_event
+from veltrix.pages.console.common.events import read_event, ticket_type_titles
 from veltrix.pages.console.common.forms import price_of
 from veltrix.pages.console.common.pages import (
     ConsolePages,
@@ -31,7 +31,7 @@ from veltrix.pages.console.common.pages import (
     on_problem,
 )
 from veltrix.pages.console.common.seats import free_seat_options
-from veltrix.pages.console.common.slot_rows import read_slot_rows, slot_names
+from veltrix.pages.console.common.slot_rows import SlotRowView, read_slot_rows, slot_names
 from veltrix.pages.console.common.ticket_types import area_names
 from veltrix.pages.console.people.edit_form import blank_sections, parse_section_answers
 from veltrix.pages.console.people.offered_prices import offered_prices
@@ -119,7 +119,6 @@ class AddPersonPages(PageGroup):
         may_arrange = _has_price(event) and await self.console.supports_journal(event.id)
         availability = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
         slot_rows = await read_slot_rows(visitor, event)
-        slot_labels = slot_names(visitor, event, slot_rows)
         return visitor.page(
             "add_person.html",
             problem,
@@ -130,12 +129,7 @@ class AddPersonPages(PageGroup):
             languages=[(tag, language_names().get(tag, tag)) for tag in _languages(visitor, event)],
             prices=await offered_prices(visitor, self._queries),
             parts=blank_sections(event),
-            slots=[
-                (slot.key, slot_labels[slot.key])
-                for row in slot_rows.values()
-                for slot in row.slots
-                if slot.free
-            ],
+            slots=_slot_options(visitor, event, slot_rows),
             # The ticket types and add-ons that are booked with a time slot.
             timed={key for row in slot_rows.values() for key in row.settings.ticket_types},
             seats=await free_seat_options(visitor, event),
@@ -146,6 +140,21 @@ class AddPersonPages(PageGroup):
             fields={"arrangement": Arrangement.PAY_LATER.value, "mail": "1", "quantity": "1"} | fields,
             faults={_field_of(pointer): text for pointer, text in faults.items()},
         )
+
+
+def _slot_options(visitor: Visitor, event: EventOut, rows: dict[str, SlotRowView]) -> list[tuple[str, str]]:
+    """List the slots that can be booked. A slot that only some of its row's ticket types book names those."""
+    labels = slot_names(visitor, event, rows)
+    titles = ticket_type_titles(visitor, event)
+    options = []
+    for row in rows.values():
+        for slot in row.slots:
+            if slot.free and (type_keys := row.ticket_types_at(slot, event)):
+                label = labels[slot.key]
+                if len(type_keys) < len(row.settings.ticket_types):
+                    label += f" · {visitor.fmt.comma.join(titles[key] for key in type_keys)}"
+                options.append((slot.key, label))
+    return options
 
 
 def _quantity(event: EventOut, fields: Fields) -> int:

@@ -214,6 +214,8 @@ def _ticket_form(order: Order, action: str, fields: Fields, prices: dict[str, in
             for slot_row in order.slot_rows.values()
             if ticket_type.key in slot_row.settings.ticket_types
             for slot in slot_row.slots
+            if ticket_type.key in slot_row.ticket_types_at(slot, order.event)
+            or (ticket and (ticket.ticket_type, current_slot) == (ticket_type.key, slot.key))
             if slot.free or slot.key == current_slot or (slot.key in own_slots and slot.taken < slot.capacity)
         ]
         for ticket_type in ticket_types

@@ -36,6 +36,8 @@ from veltrix.ports.access import Scope
 
 _FIRST_PAGE_ROWS: Final = 10
 _ROWS: Final = 50
+_SCANNED_DATES_MAX: Final = 1_000
+"""The most occurrences that are examined for one page of attendees."""
 _SUMMED_AT_ONCE_MAX: Final = 50
 """For a series with more occurrences than this, the money totals are computed only on request."""
 _SERIES_PEOPLE_ROWS_MAX: Final = 2_000
@@ -228,13 +230,25 @@ async def _dates(
 async def _booked_dates(
     visitor: Visitor, whole_series: WholeSeries, period: Period, cursor: str
 ) -> tuple[dict[str, str], str | None]:
-    """Return the day of each occurrence of a page that has orders, by event id, and the next cursor."""
-    page = await _dates(visitor, whole_series, period, _ROWS, cursor)
-    days = {}
-    for occurrence in page.items:
-        if occurrence.event and occurrence.status != "cancelled" and (occurrence.taken or occurrence.waiting):
-            days[occurrence.event] = visitor.fmt.day(occurrence.start, "UTC", short=True)
-    return days, page.next_cursor
+    """Return the day of the next occurrences that have orders, by event id, and the cursor for further ones.
+
+    Occurrences without orders are skipped, so that no page is empty while others have people.
+    """
+    days = dict[str, str]()
+    for _ in range(_SCANNED_DATES_MAX // _ROWS):
+        page = await _dates(visitor, whole_series, period, _ROWS, cursor)
+        booked = {
+            date.event: visitor.fmt.day(date.start, "UTC", short=True)
+            for date in page.items
+            if date.event and date.status != "cancelled" and (date.taken or date.waiting)
+        }
+        if len(days) + len(booked) > _ROWS:
+            break
+        days |= booked
+        if page.next_cursor is None:
+            return days, None
+        cursor = page.next_cursor
+    return days, cursor
 
 
 async def _dates_with_matches(

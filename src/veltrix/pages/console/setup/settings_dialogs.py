@@ -16,17 +16,19 @@ from zoneinfo import available_timezones
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import SETTINGS, QuestionKind
+from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.events.settings import Setting
 from veltrix.domain.events.times import UnknownTime
-from veltrix.domain.money.refunds import cap_refund_deadlines
+from veltrix.domain.money.refunds import cap_refund_deadlines, delayed
 from veltrix.domain.orders.registration import PromisedRefund
 from veltrix.formats.formatting.number_parsing import whole_number
-from veltrix.formats.formatting.refund_terms import refund_terms
+from veltrix.formats.formatting.refund_terms import refund_terms, terms_before_entry
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.pages.console.common.event_sentences import EventSentences
 from veltrix.pages.console.common.events import answer_labels, summary_of, text_of, ticket_type_choices
 from veltrix.pages.console.common.forms import parse_cancellation_deadline, refund_steps
 from veltrix.pages.console.common.pages import Fields, Visitor
+from veltrix.pages.console.common.whole_series import SeriesAsEventApi
 from veltrix.pages.console.setup import question_rows
 from veltrix.pages.console.setup.event_patches import REMINDER_PREFIX
 
@@ -266,7 +268,29 @@ class DialogView:
         promised = [PromisedRefund(starts_ms - step["hours"] * _HOUR_MS, step["percent"]) for step in steps]
         terms = cap_refund_deadlines(promised, starts_ms - deadline_hours * _HOUR_MS)
         fmt = self._visitor.fmt
-        return refund_terms(terms, fmt.now_ms, self._event.time_zone, fmt.language)
+        if self._has_entry_times():
+            return terms_before_entry(terms, starts_ms, fmt.language)
+        # A series shows the terms of its first date for which no deadline has passed.
+        lapsed_ms = fmt.now_ms - min((step.until_ms for step in terms), default=fmt.now_ms)
+        shifts_ms = (date_ms - starts_ms for date_ms in self._separately_sold_starts_ms())
+        shift_ms = next((shift_ms for shift_ms in shifts_ms if shift_ms > lapsed_ms), 0)
+        return refund_terms(delayed(terms, shift_ms), fmt.now_ms, self._event.time_zone, fmt.language)
+
+    def _has_entry_times(self) -> bool:
+        """Whether buyers choose among several entry slots, each with its own deadlines."""
+        admissions = {
+            ticket_type.key for ticket_type in self._event.ticket_types if ticket_type.addon_to is None
+        }
+        rows = (item.slots for item in self._event.programme if item.slots)
+        return sum(row.count for row in rows if admissions.intersection(row.ticket_types)) > 1
+
+    def _separately_sold_starts_ms(self) -> list[int]:
+        """Return the upcoming starts if the dialog edits a whole series that is no course."""
+        api = self._visitor.api
+        if not isinstance(api, SeriesAsEventApi) or api.whole_series.series.only_together:
+            return []
+        dates = (date for date in api.whole_series.upcoming if not date.undated)
+        return [instant_ms(date.starts_at, self._event.time_zone) for date in dates]
 
 
 def _with_custom_values(presets: Iterable[int], entered: Iterable[str]) -> list[int]:

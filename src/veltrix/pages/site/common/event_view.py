@@ -197,7 +197,7 @@ def event_view(
     on_sale = [ticket_type for ticket_type in tickets if ticket_type.offer in ON_SALE]
     closed, opens, full, opens_ms = "", "", False, _opens_ms(spec, now_ms, tickets)
     if event.status is not EventStatus.OPEN or opens_ms is None:
-        closed = occurrence_cancelled_text(event, Formatter(language, now_ms))
+        closed = occurrence_cancelled_text(event, spec, Formatter(language, now_ms))
         closed = closed or text["not_open_closed" if opens_ms is None else f"not_open_{event.status.value}"]
         tickets = [ticket_type._replace(note="") for ticket_type in tickets]
     elif opens_ms > now_ms:
@@ -258,12 +258,15 @@ def _ticket_type_views(
     return [view._replace(note="") if view.offer in ON_SALE else view for view in views]
 
 
-def occurrence_cancelled_text(event: Event, fmt: Formatter) -> str:
-    """The sentence that this occurrence of a series was cancelled; empty for other events."""
+def occurrence_cancelled_text(event: Event, scheduled: EventSpec, fmt: Formatter) -> str:
+    """The sentence that this occurrence of a series was cancelled; empty for other events.
+
+    `scheduled` has the times that concern the reader, such as those of a booked slot.
+    """
     if event.status is not EventStatus.CANCELLED or not event.spec.is_date:
         return ""
     template: str = texts(fmt.language, "pages")["date_cancelled"]
-    return template.format(date=fmt.when(event.spec.starts_ms(), event.spec.time_zone))
+    return template.format(date=fmt.when(scheduled.starts_ms(), scheduled.time_zone))
 
 
 def cancellation_policy_text(

@@ -20,6 +20,7 @@ from veltrix.features.followers.settings import FollowSettingsStore
 from veltrix.features.invoices.issuer import BuyerForm, InvoiceDetailsOperations
 from veltrix.features.payments.online.accounts import AccountStore
 from veltrix.foundation.commands.feature_interfaces import SeriesReader
+from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.records.cache import FallbackCache
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest
@@ -67,6 +68,7 @@ class EventContext(NamedTuple):
     """The unpaid order from which this browser tab has come back, and which a new order replaces."""
     member: MemberCheck = NO_MEMBER
     offers_sale_alert: bool = False
+    refund_rules: int = limits.NEWEST_RULES
 
 
 class _PublicEvent(NamedTuple):
@@ -74,6 +76,7 @@ class _PublicEvent(NamedTuple):
 
     view: EventView
     course: Course | None
+    refund_rules: int
 
 
 class EventViews:
@@ -89,7 +92,9 @@ class EventViews:
         details: InvoiceDetailsOperations,
         accounts: AccountStore,
         follow_settings: FollowSettingsStore,
+        gateway: CommandGateway,
     ) -> None:
+        self._gateway = gateway
         self._queries = queries
         self._cache = FallbackCache(self._read, clock, limits.CHECKOUT_VIEW_FRESH_S, 2 * limits.EVENTS_CACHED)
         self._series_reader = series_reader
@@ -112,8 +117,8 @@ class EventViews:
     ) -> EventContext:
         """Load the context of the event in the path. With `recent`, the event may be a second old."""
         read = self._cache.get if recent else self._cache.latest
-        view, course = await read(_address(request))
-        return await self.context(request, view, course, invitee)
+        view, course, refund_rules = await read(_address(request))
+        return (await self.context(request, view, course, invitee))._replace(refund_rules=refund_rules)
 
     async def preload(self, event_id: str) -> EventView:
         """Fill all caches that the event's pages use. Raises `Problem` unknown_event."""
@@ -135,7 +140,8 @@ class EventViews:
             self._cache.invalidate(address)
             raise Problem("unknown_event")
         first = await self._series_reader.first_of_course(view.event)
-        return _PublicEvent(view, None if first is None else Course.beginning_with(first.spec))
+        course = None if first is None else Course.beginning_with(first.spec)
+        return _PublicEvent(view, course, await self._gateway.refund_rules(view.event))
 
     async def context(
         self,

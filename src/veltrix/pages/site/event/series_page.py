@@ -276,11 +276,12 @@ class SeriesPages:
         }
 
     async def _last_occurrence(self, series: Series) -> EventView:
-        """Load the last occurrence. Raises `Problem` unknown_event if there is none, or it is a draft."""
-        view = await self._load_event(series.dates[-1]) if series.dates else None
-        if not view or view.event.status is EventStatus.DRAFT:
-            raise Problem("unknown_event")
-        return view
+        """Load the last occurrence that exists and is no draft. Raises `Problem` unknown_event."""
+        for occurrence in reversed(series.dates):
+            view = await self._load_event(occurrence)
+            if view and view.event.status is not EventStatus.DRAFT:
+                return view
+        raise Problem("unknown_event")
 
     async def path_of(self, event: Event, alias: str) -> str:
         """The public page of the event's series; empty if it has none."""

@@ -164,6 +164,7 @@ class RegistrationViewLoader:
             orders_ahead,
         )
         builder.summed_occurrences = await self._booked_occurrences.refund_group(registration)
+        builder.refund_rules = await self._gateway.refund_rules(event)
         builder.holds_pass = await self._booked_occurrences.holds_pass(registration)
         builder.accepts_real_payments = await self._online_sales.accepts_real_payments(event)
         builder.chargebacks = await self._refunds.chargebacks(access)

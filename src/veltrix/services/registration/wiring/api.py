@@ -92,6 +92,7 @@ from veltrix.features.registrations.reports import ReportOperations
 from veltrix.features.registrations.seat_changes import SeatChanges
 from veltrix.features.registrations.summaries import SummaryOperations
 from veltrix.features.reports.operations import SalesReportOperations
+from veltrix.features.series.branding import SeriesBrandingOperations
 from veltrix.features.series.closures import ClosureOperations
 from veltrix.features.series.exports import SeriesExportOperations
 from veltrix.features.series.operations import SeriesOperations
@@ -416,6 +417,13 @@ def _door(base: Foundation, features: Features) -> list[object]:
 def _organizers(base: Foundation, features: Features) -> list[object]:
     short_links = ShortLinkOperations(base.ports, base.settings, base.signer, base.event_cache)
     presentations = PresentationOperations(base.stores.presentations, features.images, base.submitter.gateway)
+    brandings = BrandingOperations(
+        base.settings,
+        base.links,
+        base.stores.brandings,
+        features.images,
+        AliasChoice(base.ports, base.notification, base.sign_ins.members if base.sign_ins else None),
+    )
     return [
         erasure_operations(base, features),
         PauseOperations(
@@ -432,13 +440,8 @@ def _organizers(base: Foundation, features: Features) -> list[object]:
         DraftOperations(base.ports.documents, base.ports.clock, base.ports.entropy, base.signer),
         features.images,
         features.websites,
-        BrandingOperations(
-            base.settings,
-            base.links,
-            base.stores.brandings,
-            features.images,
-            AliasChoice(base.ports, base.notification, base.sign_ins.members if base.sign_ins else None),
-        ),
+        brandings,
+        SeriesBrandingOperations(base.stores.series, brandings),
         presentations,
         SeriesPresentationOperations(
             base.stores.series, presentations, features.jobs.runner, base.event_cache

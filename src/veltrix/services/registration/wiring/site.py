@@ -101,7 +101,7 @@ class PublicEvents:
         )
         self.views = EventViews(
             ports.queries, ports.clock, base.stores.series, pages, self.lists, features.invoices.details,
-            base.stores.payment_accounts, base.stores.follow_settings,
+            base.stores.payment_accounts, base.stores.follow_settings, base.submitter.gateway,
         )  # fmt: skip
         self.preloader = EventPreloader(ports, base.event_cache, self.views, self.lists)
 
