@@ -65,8 +65,8 @@ class AliasChoice:
 
 
 def accept_aliases(brandings: BrandingStore, operation: Operation) -> Operation:
-    """Wrap the handler of an event or series page, so that an alias in the path becomes the stored name."""
-    if not operation.path.startswith(("/e/", "/series/")):
+    """Wrap the handler of an organizer's public page, so that an alias in the path becomes the stored name."""
+    if not operation.path.startswith(("/e/", "/series/", "/embed/{organizer}", "/follow/{organizer}")):
         return operation
     # The route `/e/{event}` also lists an organizer's events.
     parameter = "organizer" if "{organizer}" in operation.path else "event"

@@ -43,7 +43,7 @@ class FollowerPages(PageGroup):
                 for sale in sales
                 if sale.waiting
             ],
-            follow_url=f"{self.console.settings.current.base_url}/follow/{visitor.member.organizer}",
+            follow_url=f"{self.console.settings.current.base_url}/follow/{visitor.organizer_slug}",
         )
 
     @console_form("/followers", "removeFollower", Scope.WRITE)
