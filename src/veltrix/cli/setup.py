@@ -40,6 +40,7 @@ def setup(
     """Turn this Debian or Ubuntu machine into a server, with HTTPS, backups and alerts.
 
     Run it again to change settings, or after installing a new version; DOMAIN and EMAIL are then optional.
+    Behind your own proxy, set http.public_url instead of giving them, so that Caddy is not installed.
     Shows its plan first, and keeps your files and all other settings. Ends with the checks and the sign-in
     link. Exit code 1 if a check fails, or the public address cannot be opened.
     """
@@ -52,7 +53,8 @@ def setup(
     named_settings = {"smtp.host": smtp_host, "smtp.username": smtp_user, "replica.url": replica}
     options = {key: value for key, value in named_settings.items() if value}
     options.update(_parse_setting(text) for text in more or ())
-    _check_arguments(domain.lower(), email, is_first_run=not os.path.lexists(SYSTEM_FILE))
+    are_required = not os.path.lexists(SYSTEM_FILE) and "http.public_url" not in options
+    _check_arguments(domain.lower(), email, are_required=are_required)
     require_supported_machine()
     settings = plan_settings(SYSTEM_FILE, domain.lower(), email, options, unattended=yes)
 
@@ -119,12 +121,12 @@ def _wait_for_public_address(config: Config) -> str:
     return fault
 
 
-def _check_arguments(domain: str, email: str, *, is_first_run: bool) -> None:
+def _check_arguments(domain: str, email: str, *, are_required: bool) -> None:
     from veltrix.formats.formatting.email_addresses import mailable_email
 
-    if (domain or is_first_run) and not _HOST_NAME.fullmatch(domain):
+    if (domain or are_required) and not _HOST_NAME.fullmatch(domain):
         raise typer.BadParameter("write a host name in ASCII, like tickets.example.org", param_hint="DOMAIN")
-    if (email or is_first_run) and not mailable_email(email):
+    if (email or are_required) and not mailable_email(email):
         raise typer.BadParameter("write an address like you@example.org", param_hint="EMAIL")
 
 

@@ -514,7 +514,7 @@ class Operations:
     start_wait_s: float = setting(
         Duration(0.0, 3600.0),
         60.0,
-        "How long `veltrix run` waits at the start for Kafka, PostgreSQL and etcd.",
+        "How long a service waits at its start for Kafka, PostgreSQL and etcd.",
     )
 
 

@@ -1,4 +1,4 @@
-"""Checks that every command, option and setting named in the documentation exists.
+"""Checks that the documentation's commands, options and settings exist, and that its commands are complete.
 
 `first_unknown_word` returns the first word of a command line that the CLI does not recognize, or an empty
 string.
@@ -11,7 +11,7 @@ import re
 import pytest
 
 from tests.support.docs import pages
-from tests.support.docs.commands import first_unknown_word
+from tests.support.docs.commands import first_unknown_word, missing_parameters
 from tests.support.paths import ROOT
 from veltrix.config.model import SECTIONS, SETTINGS
 
@@ -40,6 +40,13 @@ def test_documented_commands_and_options_exist(name):
 
 
 @pytest.mark.parametrize("name", PAGE_PATHS)
+def test_documented_commands_have_their_required_arguments(name):
+    """To mention a command without its arguments, leave out the word `veltrix`."""
+    commands = extract_commands(pages.read(ROOT / name))
+    assert [(command, missing) for command in commands if (missing := missing_parameters(command))] == []
+
+
+@pytest.mark.parametrize("name", PAGE_PATHS)
 def test_documented_settings_exist(name):
     named = set(_SETTING.findall(pages.read(ROOT / name)))
     assert {
@@ -59,3 +66,18 @@ def test_check_detects_unknown_commands_subcommands_and_options():
         "lost",
         "--fast",
     ]
+
+
+@pytest.mark.parametrize(
+    ("command", "missing"),
+    [
+        ("member invite", ["--organizer"]),
+        ("member invite --organizer=acme", []),
+        ("cluster settings rollback --config cluster.toml", ["VERSION"]),
+        ("cluster settings rollback --json 3", []),
+        ("record skip 0", ["OFFSET"]),
+        ("member", []),
+    ],
+)
+def test_check_detects_missing_options_and_arguments(command, missing):
+    assert missing_parameters(command) == missing

@@ -218,7 +218,8 @@ def plan(  # noqa: PLR0913 - one parameter per CLI option
 ) -> None:
     """Predict an on-sale: whether it holds, how long people wait, and what to change.
 
-    The first run measures this machine for half a minute, never during a rush. Exit code 1: it does not hold.
+    The first run measures this machine for half a minute, never during a rush. Exit code 1: the sale is
+    slow, is close, or does not hold.
     """
     from veltrix.app.connections import max_connections
     from veltrix.cli.plan import answer, wording
