@@ -295,6 +295,21 @@ async def _run_workload(
     workload.scanners = TicketScanners(
         cluster, {"authorization": f"Bearer {door_key}"}, recorder.recent_registrations, check_in_lists
     )
+    await _add_optional_actors(cluster, workload, recorder, features)
+    await workload.publish(random.randint(1, 3))
+    fault_task = asyncio.create_task(nemesis.inject_faults())
+    await workload.run(plan.seconds)
+    await nemesis.end_faults()
+    advance_mail_retries(cluster)
+    fault_task.cancel()
+    await asyncio.gather(fault_task, return_exceptions=True)
+    if not _has_violations(cluster, observer):
+        await workload.retry_undecided()
+
+
+async def _add_optional_actors(
+    cluster: Cluster, workload: PlannedWorkload, recorder: Recorder, features: Collection[str]
+) -> None:
     if "holders" in features:
         workload.registrants = ChangingRegistrants(cluster, recorder.recent_registrations)
     if "office" in features:
@@ -313,15 +328,6 @@ async def _run_workload(
     if "draws" in features:
         workload.draws = Draws(cluster, workload.headers)
         await workload.draws.publish(cluster.chance.dice("draws to publish"), workload.ask)
-    await workload.publish(random.randint(1, 3))
-    fault_task = asyncio.create_task(nemesis.inject_faults())
-    await workload.run(plan.seconds)
-    await nemesis.end_faults()
-    advance_mail_retries(cluster)
-    fault_task.cancel()
-    await asyncio.gather(fault_task, return_exceptions=True)
-    if not _has_violations(cluster, observer):
-        await workload.retry_undecided()
 
 
 async def _create_buyers(

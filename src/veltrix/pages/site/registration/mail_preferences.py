@@ -256,8 +256,7 @@ class MailPreferencePages:
         """
         await self._pages.load_branding(request, organizer)
         language = self._pages.language(request)
-        if not done:
-            done = lenient_query(request.scope).get("done", "")
+        done = done or lenient_query(request.scope).get("done", "")
         recipient = (organizer, email_hashes[0])
         suppressions = await suppressions_of(self._notification_ports, organizer, email_hashes)
         receives_nothing = any(suppression.category == EVERY_CATEGORY for suppression in suppressions)
