@@ -405,6 +405,8 @@ EVENT_PAGE_FRESH_S: Final = 10.0
 SERIES_PAGE_FRESH_S: Final = 1.0
 CHECKOUT_VIEW_FRESH_S: Final = 1.0
 """The maximum age of the free-seat counts shown in the second checkout step."""
+EVENT_READS_PER_S: Final = 100
+"""The visits to event pages for which a process reads the database. Further visits use the cache."""
 EVENT_LIST_FRESH_S: Final = 5.0
 EVENT_LIST_WITHOUT_SEARCH_MAX: Final = 8  # a longer public list has a search
 PAGES_CACHED: Final = 200

@@ -175,7 +175,8 @@ class EventPages:
         if "step" in values and not is_shared:
             context = await self._load(request, values, invitee, recent=True)
         else:
-            context = await self._views.load(request, invitee, recent="step" in values)
+            recent = is_shared and ("step" in values or self._views.is_in_rush())
+            context = await self._views.load(request, invitee, recent=recent)
         event = context.view.event
         if (
             context.series_path

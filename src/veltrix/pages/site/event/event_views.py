@@ -23,6 +23,7 @@ from veltrix.foundation.commands.feature_interfaces import SeriesReader
 from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.records.cache import FallbackCache
 from veltrix.foundation.web.problems import Problem
+from veltrix.foundation.web.rate_limits import RateLimiter
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.pages.site.common.pages import (
     Pages,
@@ -97,6 +98,7 @@ class EventViews:
         self._gateway = gateway
         self._queries = queries
         self._cache = FallbackCache(self._read, clock, limits.CHECKOUT_VIEW_FRESH_S, 2 * limits.EVENTS_CACHED)
+        self._page_reads = RateLimiter(clock, limits.EVENT_READS_PER_S, limits.EVENT_READS_PER_S, ())
         self._series_reader = series_reader
         self._pages = pages
         self._lists = lists
@@ -111,6 +113,10 @@ class EventViews:
     async def recent_event(self, request: HttpRequest) -> EventView:
         """Return the event like `public_event`, but query the database at most once a second."""
         return (await self._cache.get(_address(request))).view
+
+    def is_in_rush(self) -> bool:
+        """Count a visit to an event's page, and return whether the visits are too many for a query each."""
+        return self._page_reads.take("") > 0
 
     async def load(
         self, request: HttpRequest, invitee: Invitee | None = None, *, recent: bool = False

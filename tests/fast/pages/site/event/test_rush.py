@@ -215,6 +215,21 @@ async def test_seat_polls_read_the_event_once_a_second(monkeypatch):
         assert (await platform.public.get(f"/seats/{event}")).json()["pools"][0]["free"] == 2
 
 
+async def test_event_page_is_current_when_quiet_and_comes_from_the_cache_in_a_rush(monkeypatch):
+    monkeypatch.setattr(limits, "CHECKOUT_VIEW_FRESH_S", 600.0)
+    monkeypatch.setattr(limits, "EVENT_READS_PER_S", 5)
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 3}])
+        assert "3 left" in (await platform.public.get(f"/e/{event}")).text
+        await post_order(platform, event, "Ada")
+        assert "2 left" in (await platform.public.get(f"/e/{event}")).text
+        queries = platform.service.foundation.ports.queries
+        monkeypatch.setattr(queries, "event", AsyncMock(side_effect=queries.event))
+        pages = await asyncio.gather(*(platform.public.get(f"/e/{event}") for _ in range(100)))
+        assert all("2 left" in page.text for page in pages)
+        assert queries.event.await_count < 50
+
+
 async def test_visitor_who_cannot_be_served_in_time_gets_a_page_that_reloads_itself():
     async with running_platform() as platform:
         path = f"/e/{await platform.open_event()}"
