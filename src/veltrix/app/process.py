@@ -1,4 +1,4 @@
-"""Settings of processes: open-file limit, event loop, and how many serve HTTP."""
+"""Settings of processes: open-file limit, environment and event loop."""
 
 from __future__ import annotations
 
@@ -9,9 +9,6 @@ import socket
 import sys
 from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar
-
-from veltrix.config.model import Http
-from veltrix.domain import limits
 
 T = TypeVar("T")
 LOOP_LAG_INTERVAL_S: Final = 0.1
@@ -59,18 +56,6 @@ def notify_systemd(state: str) -> None:
         if address.startswith("@"):  # an abstract socket, whose real name begins with a null byte
             address = "\0" + address[1:]
         manager.sendto(state.encode(), address)
-
-
-def http_processes_of(http: Http) -> int:
-    """Return the number of HTTP child processes: as configured, or based on the CPU count."""
-    if http.processes is not None:
-        return http.processes
-    return min(limits.HTTP_PROCESSES_USEFUL, usable_cores() // 2)
-
-
-def usable_cores() -> int:
-    """Return the number of cores on which this process may run."""
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
 def child_environment() -> dict[str, str]:

@@ -15,8 +15,9 @@ from typing import TYPE_CHECKING, Final
 from veltrix.adapters.calibrator import CommandCalibrator
 from veltrix.adapters.drand.relays import DrandRelays
 from veltrix.adapters.isolation import Processes
+from veltrix.app.machine import http_processes_of
 from veltrix.app.notification_ports import NoticeReads, notification_ports_of
-from veltrix.app.process import child_environment, http_processes_of
+from veltrix.app.process import child_environment
 from veltrix.app.service_settings import (
     identity_provider_of,
     notification_config,

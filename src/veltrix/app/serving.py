@@ -20,8 +20,8 @@ from veltrix.adapters.sqlite.uploaded_files import migrate_uploads_to_files
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.http_processes.parent import HttpProcesses
 from veltrix.app.http_server import listen_on, monitored_event_loop, serve_http, uncancel, with_cors
+from veltrix.app.machine import http_processes_of
 from veltrix.app.notice_process.parent import NoticeProcess
-from veltrix.app.process import http_processes_of
 from veltrix.app.replica.fencing import unless_superseded
 from veltrix.app.replica.setup import checked_replica
 from veltrix.app.replica.upkeep import upkeep

@@ -142,7 +142,7 @@ def run_until_signal(platform: Coroutine[None, None, None], on_stopping: Callabl
 def _file_limit_remark(loaded: LoadedConfig, limit: int | None) -> list[str]:
     """Return a warning, as a list, if the open-file limit allows too few connections."""
     from veltrix.app.connections import max_connections
-    from veltrix.app.process import http_processes_of
+    from veltrix.app.machine import http_processes_of
     from veltrix.config import Source
 
     http = loaded.config.http

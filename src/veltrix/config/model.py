@@ -144,7 +144,7 @@ class Http:
         None,
         "Processes that answer HTTP requests beside the one that decides (`veltrix serve`); with 0 that one "
         "does both. From 2 on, notices have a process of their own too.",
-        derived="half of the cores, at most 4",
+        derived="2 to 8, by cores and memory; 1 with 1 GB, 0 with one core",
     )
     backlog: int = setting(
         Integer(1, 65_535),

@@ -44,7 +44,7 @@ RATE_ADDRESSES_MAX: Final = 100_000
 
 # -- the HTTP server -----------------------------------------------------------------------------
 HTTP_PROCESSES_MAX: Final = 64
-HTTP_PROCESSES_USEFUL: Final = 4  # further processes only wait for the deciding process
+HTTP_PROCESSES_USEFUL: Final = 8  # further processes only wait for the deciding process
 LISTEN_BACKLOG: Final = 16_384
 CONNECTIONS_MAX: Final = 1_000_000
 CONNECTIONS_SHARE_ONE_ADDRESS: Final = 0.75

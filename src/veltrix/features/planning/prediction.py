@@ -38,6 +38,7 @@ from veltrix.features.planning.results import (
     WaitKind,
     WithDraw,
 )
+from veltrix.features.planning.sizing import default_http_processes
 
 # How long measured sales took, as multiples of their prediction: `python -m benchmarks.plan` prints both.
 MIN_SLOWDOWN: Final = 0.75
@@ -139,8 +140,11 @@ def busiest(busy: dict[Resource, float]) -> Resource:
 
 
 def with_cores(setup: Setup, cores: int) -> Setup:
-    """Return the setup with this number of cores, using half of them for HTTP as `veltrix serve` does."""
-    processes = max(1, cores // 2) if setup.is_cluster else min(limits.HTTP_PROCESSES_USEFUL, cores // 2)
+    """Return the setup with this number of cores, and as many HTTP processes as `veltrix serve` would start.
+
+    A cluster uses half of its cores for HTTP.
+    """
+    processes = max(1, cores // 2) if setup.is_cluster else default_http_processes(cores, setup.memory_bytes)
     return replace(setup, cores=cores, http_processes=processes)
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import os
 import platform
 import re
@@ -14,14 +13,14 @@ from tempfile import TemporaryFile
 from typing import Final
 
 from veltrix.app.connections import max_connections
-from veltrix.app.process import http_processes_of, raise_file_limit, usable_cores
+from veltrix.app.machine import http_processes_of, usable_cores, usable_memory_bytes
+from veltrix.app.process import raise_file_limit
 from veltrix.app.service_settings import provider_rates
 from veltrix.config import Config
 from veltrix.domain.mail.budget import MailBudget
 from veltrix.features.planning.inputs import Recovery, Setup
 from veltrix.lab.rehearsal.report import RESULTS_FILE, read_results
 
-_CGROUP: Final = Path("/sys/fs/cgroup")
 _PROCESSOR: Final = re.compile(r"^model name\s*: (.+)$", re.MULTILINE)
 _FSYNCS: Final = 15
 _COMMIT_BYTES: Final = 40 * 1024
@@ -35,7 +34,7 @@ def machine_name() -> str:
     with suppress(OSError):
         if match := _PROCESSOR.search(Path("/proc/cpuinfo").read_text("utf-8")):
             processor = match[1]
-    return f"{processor}, {_cores()} cores, Python {platform.python_version()}"
+    return f"{processor}, {usable_cores()} cores, Python {platform.python_version()}"
 
 
 def setup_of(config: Config) -> Setup:
@@ -43,8 +42,8 @@ def setup_of(config: Config) -> Setup:
     processes = http_processes_of(config.http)
     buyers_per_s = min(rate.buyers_per_s for rate in provider_rates(config).values())
     return Setup(
-        cores=_cores(),
-        memory_bytes=_memory_bytes(),
+        cores=usable_cores(),
+        memory_bytes=usable_memory_bytes(),
         http_processes=max(1, processes) if config.clustered else processes,
         is_cluster=config.clustered,
         connections=max_connections(raise_file_limit()),
@@ -94,18 +93,3 @@ def read_recovery_times(directory: Path) -> Recovery:
         bool(process_outages_s),
         bool(node_outages_s),
     )
-
-
-def _cores() -> int:
-    cores = usable_cores()
-    with suppress(OSError, ValueError):  # "max" is no limit
-        quota, period = map(int, (_CGROUP / "cpu.max").read_text("ascii").split())
-        cores = min(cores, math.ceil(quota / period))
-    return cores
-
-
-def _memory_bytes() -> int:
-    memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    with suppress(OSError, ValueError):
-        memory = min(memory, int((_CGROUP / "memory.max").read_text("ascii")))
-    return memory

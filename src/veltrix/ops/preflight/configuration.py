@@ -15,7 +15,7 @@ from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Final
 
-from veltrix.app.process import http_processes_of
+from veltrix.app.machine import http_processes_of
 from veltrix.config import Config, LoadedConfig, Source
 from veltrix.config.kinds import SecretText
 from veltrix.config.model import SETTINGS, is_loopback
