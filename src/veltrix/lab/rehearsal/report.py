@@ -255,7 +255,7 @@ def print_table(results: Sequence[Result], console: Console) -> None:
 
 
 def markdown(results: Sequence[Result], remark: str) -> str:
-    """Return the table as Markdown, in the form of docs/operators/recovery.md."""
+    """Return the table as Markdown."""
     caption = (
         f"Measured on {remark}. Times are in seconds, and the worst of the runs. "
         f"{len(results)} rehearsals, {sum(result.commands for result in results):,} API commands, "
