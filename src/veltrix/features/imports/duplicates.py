@@ -48,6 +48,8 @@ class RowIdentity:
     """The keyed hash of the e-mail address, or `NO_ADDRESS`."""
     name: str
     """The normalized name."""
+    guest_name: str
+    """The name as it is normalized for a guest without an address."""
     ticket_types: tuple[str, ...]
     """The sorted ticket type keys."""
     command: str
@@ -73,6 +75,10 @@ class _ExistingRegistration:
     """The order number in another ticketing product, if the registration was imported from there."""
 
 
+def _ticket_types(order: Registration) -> tuple[str, ...]:
+    return tuple(sorted(ticket.ticket_type for ticket in order.tickets_and_donations()))
+
+
 def _has_same_tickets(row: RowIdentity, existing: _ExistingRegistration) -> bool:
     return existing.ticket_types == row.ticket_types and existing.name in (row.name, None)
 
@@ -89,6 +95,7 @@ class DuplicateFinder:
     matches the same order of another product, whose tickets may have changed between two exports.
 
     A row without an address is compared with the guests of that name whom the organizer added or imported.
+    A row with an unknown address matches an imported guest without one, unless another row lists that guest.
     """
 
     def __init__(
@@ -101,6 +108,9 @@ class DuplicateFinder:
         for row in rows:
             self._rows_by_group[row.group].append(row)
         self._guests_by_name: dict[str | None, list[_ExistingRegistration]] = defaultdict(list)
+        # By name: the imported guests who still lack an address, and whom no row has matched yet.
+        self._unmatched_guests: dict[str, list[Registration]] = defaultdict(list)
+        self._registered_commands: set[str] = set()  # of the registrations that the searches have found
         self._searches: dict[_Group, asyncio.Task[dict[str, Registration]]] = {}
 
     async def wait_until_decided(self) -> None:
@@ -121,20 +131,22 @@ class DuplicateFinder:
             await asyncio.sleep(_POLL_S)
 
     async def load_guests_without_address(self) -> None:
-        """Load the candidates for rows without an address. No index has names, so this reads every order.
+        """Load the guests who are matched by name. No index has names, so this reads every order.
 
         A guest may have been renamed, or given an address, since the last import.
         """
         names = {name for person, name in self._rows_by_group if person == NO_ADDRESS}
-        if not names:
-            return
         event = self._cached_event.event.id
         seen_people = {person for person, _ in self._rows_by_group}  # these have rows of their own
         async for page in registration_pages(self._ports.queries, Filter(event)):
             orders = [order for order in page if order.source is not Source.PUBLIC]
             contacts = await decrypt_payloads(self._ports.vault, event, [order.payload for order in orders])
             for order, contact in zip(orders, contacts, strict=True):
-                is_candidate = contact and (not contact.email or fold_name(contact.name) in names)
+                if contact is None:
+                    continue
+                if not contact.email and order.source is Source.IMPORT and order.status in ACTIVE:
+                    self._unmatched_guests[fold_name(contact.name)].append(order)
+                is_candidate = names and (not contact.email or fold_name(contact.name) in names)
                 if is_candidate and order.person not in seen_people:
                     seen_people.add(order.person)
                     for existing in await self._load_existing(order.person, has_address=False):
@@ -151,6 +163,21 @@ class DuplicateFinder:
         self.prefetch([row])
         # A person's rows share one search, which a cancelled caller must not cancel for the others.
         return (await asyncio.shield(self._searches[row.group])).get(row.command)
+
+    async def claim_guest(self, row: RowIdentity) -> Registration | None:
+        """Return the guest without an address to whom an unmatched row adds one. A guest is returned once."""
+        if not row.person or row.command in self._registered_commands:
+            return None
+        # The rows that still list a guest of this name without an address come first.
+        namesakes = self._rows_by_group.get((NO_ADDRESS, row.guest_name))
+        if namesakes:
+            await self.find_match(namesakes[0])
+        guests = self._unmatched_guests.get(row.guest_name, [])
+        for guest in guests:
+            if _ticket_types(guest) == row.ticket_types:
+                guests.remove(guest)
+                return guest
+        return None
 
     async def find_by_id(self, registration_id: str) -> Registration | None:
         """This event's registration with the id that a row of a re-imported export carries."""
@@ -174,6 +201,7 @@ class DuplicateFinder:
         # An earlier attempt of this same import may have registered some rows. Those are not duplicates,
         # since their commands will return the stored results. Leave out such rows and their registrations.
         existing_commands = {existing.command for existing in candidates}
+        self._registered_commands |= existing_commands
         commands = {row.command for row in self._rows_by_group[group]}
         matched_ids = {existing.registration.id for existing in candidates if existing.command in commands}
         matches: dict[str, Registration] = {}
@@ -186,6 +214,9 @@ class DuplicateFinder:
                 if match is not None:
                     matched_ids.add(match.registration.id)
                     matches[row.command] = match.registration
+        if not person:
+            guests = self._unmatched_guests[name]
+            guests[:] = [guest for guest in guests if guest.id not in matched_ids]
         return matches
 
     async def _load_existing(self, person: str, *, has_address: bool) -> list[_ExistingRegistration]:
@@ -215,7 +246,7 @@ class DuplicateFinder:
             if current.status is RegistrationStatus.EXPIRED:
                 continue
             name = None if contact is None else comparable_name(contact.name, has_address=has_address)
-            ticket_types = tuple(sorted(ticket.ticket_type for ticket in version.tickets_and_donations()))
+            ticket_types = _ticket_types(version)
             order_number = ""
             # Ignore an order number that the registrant entered, because it did not come from an import.
             if contact and contact.metadata_authors.get(ORDER_KEY) is not Actor.REGISTRANT:

@@ -111,6 +111,8 @@ class _ValidatedRow:
     form_version: int = 0
     warnings: list[FieldFault] = field(default_factory=list)
     arrangement: Arrangement | UnsetType = UNSET
+    adds_address: bool = False
+    """Whether the row names a guest who was imported without an address."""
 
 
 class _PreviewTicket(msgspec.Struct):
@@ -321,6 +323,7 @@ class ImportRun:
                 validated.identity = RowIdentity(
                     person=self._cached_event.hashes.person(email) if email else NO_ADDRESS,
                     name=comparable_name(body.contact.name, has_address=bool(email)),
+                    guest_name=comparable_name(body.contact.name, has_address=False),
                     ticket_types=tuple(
                         sorted(
                             ticket.ticket_type for ticket in with_whole_groups(spec, validated.body.tickets)
@@ -431,9 +434,7 @@ class ImportRun:
                     if blocking_problem:
                         row.problem = blocking_problem
                     else:
-                        row.problem, existing = await self._find_duplicate(
-                            duplicates, row.identity, row.source
-                        )
+                        row.problem, existing = await self._find_duplicate(duplicates, row.identity, row)
                 task = asyncio.create_task(self._process_row(row, existing))
                 task.add_done_callback(lambda _: in_flight.release())
                 tasks.append(task)
@@ -475,14 +476,19 @@ class ImportRun:
         return None
 
     async def _find_duplicate(
-        self, duplicates: DuplicateFinder, identity: RowIdentity, row: ImportRow
+        self, duplicates: DuplicateFinder, identity: RowIdentity, row: _ValidatedRow
     ) -> tuple[Problem | None, Registration | None]:
         """Return (lookup error, matching registration) for a row.
 
         With `reregister_cancelled`, a cancelled registration does not count as a match.
         """
         try:
-            existing = await duplicates.find_match(identity) or await duplicates.find_by_id(row.registration)
+            existing = await duplicates.find_match(identity) or await duplicates.find_by_id(
+                row.source.registration
+            )
+            if existing is None:
+                existing = await duplicates.claim_guest(identity)
+                row.adds_address = existing is not None
         except PortError as error:
             _log.warning("port_failed", route=self._request_identity.route, error=str(error))
             return Problem("unavailable"), None
@@ -507,7 +513,7 @@ class ImportRun:
             elif validated.problem is not None:
                 raise validated.problem
             elif existing is not None:
-                report = self._duplicate_report(row, existing)
+                report = self._duplicate_report(validated, existing)
             elif validated.arrangement is not UNSET and not self._supports_arrangements:
                 report = self._refusal_report(
                     row, refusal=None, faults=[FieldFault("/paid", "needs_upgrade")]
@@ -624,10 +630,13 @@ class ImportRun:
         row.warnings += self._replaced_seat_warnings(registration)
         return RowReport(row=row.source.number, result="accepted", status=registration.status.value)
 
-    def _duplicate_report(self, row: ImportRow, existing: Registration) -> RowReport:
+    def _duplicate_report(self, validated: _ValidatedRow, existing: Registration) -> RowReport:
+        row = validated.source
         cancelled = existing.status is RegistrationStatus.CANCELLED
         field = "/contact/email" if row.body().contact.email else "/contact/name"
         fault = FieldFault(field, "was_cancelled" if cancelled else "has_ticket")
+        if validated.adds_address:
+            fault = FieldFault("/contact/name", "guest_without_address")
         report = self._refusal_report(row, Refusal.ALREADY_REGISTERED, [fault])
         report.registration, report.status = existing.id, existing.status.value
         return report

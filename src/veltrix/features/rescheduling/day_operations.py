@@ -19,7 +19,6 @@ from veltrix.domain.events.event import Day, DayRefund, Event, EventSpec, EventS
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.day_refunds import apply_reduction, is_cancelled_midway, pending_reductions
 from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
-from veltrix.domain.notices import all_addressees
 from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.events import with_changed_day
@@ -32,6 +31,7 @@ from veltrix.domain.values import replace
 from veltrix.features.bulk.actions import OnlineRefundProblems
 from veltrix.features.events.operations import load_own_event
 from veltrix.features.events.plausibility import is_skipped_time
+from veltrix.features.rescheduling.recipients import with_recipients
 from veltrix.features.rescheduling.slot_operations import SlotCancellationParams, SlotOperations
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.feature_interfaces import HelperLinks
@@ -48,6 +48,7 @@ from veltrix.ports.access import Scope
 from veltrix.ports.paging import registration_pages, rows_of
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 
 _PATH: Final = "/v1/events/{event}/days/{day}"
 _PAGE_SIZE: Final = 100  # small, because other requests wait meanwhile
@@ -86,6 +87,7 @@ class DayOperations:
     def __init__(
         self,
         queries: Queries,
+        vault: Vault,
         clock: Clock,
         event_cache: EventCache,
         submitter: CommandSubmitter,
@@ -98,6 +100,7 @@ class DayOperations:
         self._helper_links = helper_links
         self._refund_problems = refund_problems
         self._queries = queries
+        self._vault = vault
         self._clock = clock
         self._event_cache = event_cache
         self._submitter = submitter
@@ -206,8 +209,15 @@ class DayOperations:
             # Preview the day as if it were cancelled with a refund for all orders.
             day = replace(day, refund=DayRefund(before_ms=limits.CLOCK_MAX_MS, follows_slots=True))
         recipient_filter = Filter(event.id, NoticeKind.DAY_CANCELLED.spec.audience)
-        async for registration in rows_of(registration_pages(self._queries, recipient_filter, _PAGE_SIZE)):
-            _add_to_impact(impact, event, day, registration)
+        pages = registration_pages(self._queries, recipient_filter, _PAGE_SIZE)
+        mailed: set[str] = set()
+        async for order, mailboxes, _ in with_recipients(
+            self._vault, event.id, pages, NoticeKind.DAY_CANCELLED
+        ):
+            if attends_day(event.spec, day, order):
+                mailed |= mailboxes
+                _add_to_impact(impact, event, day, order)
+        impact.people = len(mailed)
         return impact
 
     @Operation(
@@ -324,15 +334,12 @@ def _needs_cancellation_job(spec: EventSpec, day: str) -> bool:
 
 
 def _add_to_impact(impact: DayImpact, event: Event, day: Day, registration: Registration) -> None:
-    """Add the people to notify and the amounts to refund or waive for one registration to `impact`.
+    """Add the amounts to refund or waive for one registration to `impact`.
 
     Tickets for the day's time slots, and tickets with no other day, lose their whole price; others lose the
     day's share. Slots are refunded even if the organizer chooses no refund, so the balance is computed three
     times: as it is, without the slots, and with all reductions. A reduction of an unpaid price is "waived".
     """
-    if not attends_day(event.spec, day, registration):
-        return
-    impact.people += len(all_addressees(registration, NoticeKind.DAY_CANCELLED))
     if registration.has_paid_elsewhere():
         impact.paid_elsewhere += 1
     spec = event.spec.with_days(day if other.key == day.key else other for other in event.spec.days)

@@ -26,7 +26,6 @@ from veltrix.domain.events.event import Day, Event, EventSpec, EventStatus, Move
 from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.refund_offers import with_offer_until_start, with_requested_offer
-from veltrix.domain.notices import all_addressees
 from veltrix.domain.orders.registration import ACTIVE, SEATED, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rescheduling import (
@@ -52,6 +51,7 @@ from veltrix.features.rescheduling.moved_times import (
     first_earlier_opening_ms,
     moved_times,
 )
+from veltrix.features.rescheduling.recipients import with_recipients
 from veltrix.features.rescheduling.schemas import (
     NEW_TIME_PARAMS,
     NEW_ZONE_PARAM,
@@ -74,7 +74,7 @@ from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpRequest, JsonResponse
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import Scope
-from veltrix.ports.paging import registration_pages, rows_of
+from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 
@@ -117,6 +117,7 @@ class RescheduleOperations:
     ) -> None:
         self._messages = messages
         self._queries = ports.queries
+        self._vault = ports.vault
         self._clock = ports.clock
         self._links = links
         self._event_cache = event_cache
@@ -354,9 +355,15 @@ class RescheduleOperations:
         days = event.spec.remainder().days if event.spec.held_days() else (None,)
         # A full refund for everybody costs as much as refunding a cancelled event.
         cancelled_event = replace(event, status=EventStatus.CANCELLED)
-        async for order in rows_of(registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)):
-            people = len(all_addressees(order, NoticeKind.EVENT_CHANGED))
+        pages = registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)
+        mailed: set[str] = set()
+        async for order, mailboxes, lacks_address in with_recipients(
+            self._vault, event.id, pages, NoticeKind.EVENT_CHANGED
+        ):
+            people = len(mailboxes - mailed)
+            mailed |= mailboxes
             impact.people += people
+            impact.without_address += lacks_address
             if order.status is RegistrationStatus.CONFIRMED and order.tickets():
                 impact.calendars += people
             impact.bookings += sum(

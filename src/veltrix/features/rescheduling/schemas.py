@@ -66,6 +66,7 @@ class RescheduleImpact(msgspec.Struct):
     wallet_passes: int = 0
     calendars: int = 0  # mails that update a calendar entry
     people: int = 0  # people who get a mail
+    without_address: int = 0  # orders whose contact has no e-mail address
     used_tickets: int = 0  # tickets that were checked in
     refund_minor: int = 0  # the most that `full_refund` could cost, in minor units such as cents
     times: list[MovedTime] = []

@@ -99,3 +99,38 @@ async def test_only_guests_with_an_address_are_mailed():
             ("ann@example.org", False),
             *[("", True)] * 3,
         ]
+
+
+@pytest.mark.parametrize("query", ["", ACCEPT, "?dry_run=true"])
+async def test_guest_whose_row_has_gained_an_address_gets_no_second_ticket(query):
+    async with running_platform() as platform:
+        event = await platform.open_event(**CAPACITY_100, categories=[{"key": "std"}])
+        (guest,), _ = await import_file(platform, event, b"Name\nAnn Lee\n", query=ACCEPT)
+        updated = b"Name,Email\nAnn Lee,ann@example.org\nAnn Lee,namesake@example.org\n"
+        rows, _ = await import_file(platform, event, updated, query=query)
+        (skipped,) = [row for row in rows if row["result"] != "accepted"]
+        assert skipped["registration"] == guest["registration"]
+        assert "already a guest without an e-mail address" in str(skipped["errors"])
+
+
+@pytest.mark.parametrize("headers", [{}, {"idempotency-key": "list-1"}])
+async def test_namesake_with_an_address_is_imported_while_the_guest_is_still_listed(headers):
+    async with running_platform() as platform:
+        event = await platform.open_event(**CAPACITY_100, categories=[{"key": "std"}])
+        first = b"Name,Email\nAnn Lee,\n"
+        for content in first, first + b"Ann Lee,ann@example.org\n":
+            rows, _ = await import_file(platform, event, content, query=ACCEPT, **headers)
+        assert rows[1]["result"] == "accepted"
+        assert len(await registered_people(platform, event)) == 2
+
+
+async def test_postponement_counts_only_mailboxes_and_reports_the_guests_without_one():
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
+        event = await platform.open_event(**CAPACITY_100, categories=[{"key": "std"}])
+        await results(platform, event, GUESTS + "Bob Lee,ann@example.org\n")
+        impact = (await platform.organizer.get(f"/v1/events/{event}/postpone-impact")).json()
+        assert (impact["people"], impact["calendars"], impact["without_address"]) == (1, 1, 3)
+        member = await sign_in()
+        page = await member.open(f"/console/events/{event}/postpone")
+        assert "1 person gets an e-mail" in page and "3 guests have no e-mail address" in page

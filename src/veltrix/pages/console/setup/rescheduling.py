@@ -106,7 +106,8 @@ async def ask_to_reschedule(
     kinds = {time.kind for time in impact.times} - {"reminder", "cancellation"}
     if event.status == "draft":
         kinds &= {"date"}  # for a draft, only moved occurrences of its series count
-    is_affected = kinds or impact.people or event.postponed_at or event.status == "ended"
+    has_guests = impact.people or impact.without_address
+    is_affected = kinds or has_guests or event.postponed_at or event.status == "ended"
     if not (is_affected or await unanswered_invitations(visitor, event)):
         return None
     return await _confirmation(visitor, event, fields, impact)

@@ -355,6 +355,7 @@ class BulkParts:
         )
         self.days = DayOperations(
             base.ports.queries,
+            base.ports.vault,
             base.ports.clock,
             base.event_cache,
             base.submitter,
