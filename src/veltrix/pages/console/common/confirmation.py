@@ -13,11 +13,13 @@ from datetime import datetime
 from typing import Any, Final
 
 from veltrix.domain import limits
+from veltrix.domain.events.event import Text
 from veltrix.domain.identifiers import SERIES
 from veltrix.features.followers.operations import SaleAlertsOut
 from veltrix.features.invitations.schemas import InvitationPage
 from veltrix.features.organizers.presentations import PresentationOut
 from veltrix.features.registrations.lists import RegistrationPage
+from veltrix.formats.formatting.venues import Attendance, attendance_with, takes_online_seat
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.registration_requests import parse_instant
 from veltrix.foundation.web.requests import HttpResponse
@@ -46,6 +48,7 @@ _NON_DESTRUCTIVE_CONFIRMATIONS: Final = (
     "move_draw",
     "move_event",
     "move_opening",
+    "add_room",
     "move_slots",
     "doubtful_slots",
     "change_vat",
@@ -196,6 +199,7 @@ async def next_settings_confirmation(
     if changes_time_or_place:
         people += await unanswered_invitations(visitor, event)
     needed_confirmations = {
+        "add_room": _gains_room(current, changes),
         "move_event": bool(people) and changes_time_or_place,
         # With `locks`, the code's ticket types can no longer be bought without a code.
         "lock_event": any(code.get("locks", True) for code in new_codes),
@@ -228,6 +232,18 @@ async def next_settings_confirmation(
 
 def _opening(windows: list[dict[str, Any]]) -> int | None:
     return parse_instant(windows[0]["opens_at"] or "") if windows else None
+
+
+def _gains_room(current: dict[str, Any], changes: dict[str, Any]) -> bool:
+    """Whether an online event gets a venue, for which all its tickets then count."""
+
+    def is_online(event: dict[str, Any]) -> bool:
+        venue = Text(**event["venue"]) if event.get("venue") else None
+        return attendance_with(venue, event.get("join_url") or None) is Attendance.ONLINE
+
+    has_online_seats = any(takes_online_seat(step["pools"]) for step in current["categories"])
+    gets_venue = changes.get("venue") and is_online(current) and not is_online(current | changes)
+    return bool(gets_venue) and not has_online_seats
 
 
 def _open_at(windows: list[dict[str, Any]], now_ms: int) -> bool:

@@ -16,6 +16,7 @@ from typing import Final
 from veltrix.features.series.update_operations import LaterDates
 from veltrix.formats.texts import texts
 from veltrix.foundation.schemas.events import EventOut
+from veltrix.foundation.schemas.seat_counts import Seats
 from veltrix.foundation.web.form_merging import SEEN, VERSION, MergeResult, field_hashes, merge_form
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
@@ -39,6 +40,7 @@ from veltrix.pages.console.common.pages import (
     console_form,
     console_page,
 )
+from veltrix.pages.console.common.sale_status import places_of
 from veltrix.pages.console.common.text_edits import review_translations
 from veltrix.pages.console.setup import question_rows
 from veltrix.pages.console.setup.event_patches import Patch, fields_of, patch_of
@@ -301,7 +303,9 @@ async def _next_confirmation(
         name, people = required
         if name == "move_event":
             return await _ask_to_notify(visitor, event, fields, patch, people)
-        return ask_confirmation(visitor, event, fields, name, people, who=visitor.fmt.count(people))
+        effects = await _taken_places(visitor, event) if name == "add_room" else ""
+        who = visitor.fmt.count(people)
+        return ask_confirmation(visitor, event, fields, name, people, who=who, effects=effects)
     if not (fields.get("later_dates") and event.series) or "later_dates" in given_confirmations:
         return None
     # The change extends to the later occurrences of the series, so list them for confirmation. Those that
@@ -322,6 +326,11 @@ async def _next_confirmation(
     }
     booked = sum(occurrence.taken + occurrence.waiting for occurrence in affected + later.by_hand)
     return ask_confirmation(visitor, event, fields, "later_dates", people=0, who=str(booked), preview=preview)
+
+
+async def _taken_places(visitor: Visitor, event: EventOut) -> str:
+    places = places_of(await visitor.api.read(Seats, f"/v1/events/{event.id}/seats"))
+    return str(visitor.text["event"]["taken"].format(taken=places.taken, capacity=places.capacity))
 
 
 async def _next_programme_item_dialog(visitor: Visitor, event: EventOut, saved: Fields) -> HttpResponse:

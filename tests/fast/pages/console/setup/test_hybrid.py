@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.console.browsing import running_console
+from tests.support.console.browsing import running_console, submit_without_confirming
 from tests.support.console.forms import form_of
 from tests.support.invoices.business import text_of_pdf
 from tests.support.meetups import MEETUP, STREAM
@@ -185,3 +185,24 @@ async def test_a_paid_online_ticket_needs_another_way_to_pay_than_the_door():
         owner, warning = await sign_in(), "Online guests cannot pay at the door"
         assert warning not in await add_ticket(owner, event.console, "Free stream", area="online")
         assert warning in await add_ticket(owner, event.console, "Stream", area="online", price="5")
+
+
+@pytest.mark.parametrize(
+    ("changes", "sold", "is_asked"),
+    [({"venue": None}, 1, True), ({"venue": None}, 0, True), ({"venue": "Hall"}, 1, False)],
+    ids=["only online", "nothing is sold yet", "another room"],
+)
+async def test_an_online_event_gains_a_venue_only_if_the_room_holds_everybody(changes, sold, is_asked):
+    async with running_console() as (platform, _, sign_in):
+        event, owner = await open_event_client(platform, LECTURE | changes, join_url=STREAM), await sign_in()
+        if sold:
+            await event.order()
+        await settle()
+        path = f"{event.console}/settings/venue"
+        form = form_of(await owner.open(path)) | {"venue": "Aula"}
+        page = await submit_without_confirming(owner, path, **form)
+        assert ("Does the room hold everybody?" in page) is is_asked
+        assert (f"already sold: {sold} of 2" in page) is is_asked
+        assert "Aula" not in str((await event.call("GET"))["venue"])
+        await owner.send(form, path)
+        assert "Aula" in str((await event.call("GET"))["venue"])
