@@ -343,6 +343,9 @@ def _affected_holders(fact: Fact, registration: Registration) -> list[Addressee]
         )
         return _deduplicate([_contact(kind, registration), *(each for each in attendees if each.key_id)])
     account = registration.account
+    is_due_from_others = fact.reason == PAYMENT_REVERSED and registration.others_debt_minor()
+    if is_due_from_others and all(entry.payer != order_of(registration) for entry in fact.entries):
+        return []
     if account is not UNSET and any(payment.payer != account.order for payment in account.payments):
         if fact.reason in _NOTICE_BY_REASON and _NOTICE_BY_REASON[fact.reason].spec.for_payer:
             own_kind = _kinds_by_payer(fact, registration, account).get(account.order)

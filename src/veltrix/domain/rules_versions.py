@@ -267,7 +267,7 @@ class Fix(Enum):
     LOWERED_PRICES = 16, "lowered prices for tickets that have waited"
     DEADLINES_FROM_ENTRY = 16, "refund deadlines that count from each ticket's entry slot"
     TICKET_IS_HOLDERS = 16, "transferred tickets that the giver cannot take back"
-    MONEY_STAYS_WITH_PAYER = 16, "donations and chargebacks that stay with the payer after a transfer"
+    MONEY_STAYS_WITH_PAYER = 16, "donations and debts that stay with the payer after a transfer"
     RETURNS_AFTER_TRANSFER = 16, "returns of groups in which a seat was transferred"
     WAIVER_LOWERS_DONATIONS = 16, "waivers that lower donations first"
     POSTPONEMENT_IN_XML = 16, "electronic invoices that name a postponed event's planned date"

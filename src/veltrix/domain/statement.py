@@ -231,14 +231,14 @@ def statement_of_all(registrations: Iterable[tuple[Event, Registration]]) -> Sta
 def holder_statement(registrations: Iterable[tuple[Event, Registration]]) -> Statement:
     """Return the current holder's statement: their tickets' prices, and their own fees and refunds.
 
-    A price that a previous holder owes again after a chargeback is left out.
+    A price that a previous holder owes again after a chargeback or a reversal is left out.
     """
     registrations = list(registrations)
     statement = _statement(
         registrations,
         lambda account, pot, order, payer, recipient: pot is Pot.PRICE or recipient == account.order,
     )
-    others_minor = min(statement.due_minor, sum(each.others_chargeback_minor() for _, each in registrations))
+    others_minor = min(statement.due_minor, sum(each.others_debt_minor() for _, each in registrations))
     statement.total_minor -= others_minor
     statement.due_minor -= others_minor
     return statement

@@ -8,7 +8,8 @@ from __future__ import annotations
 import pytest
 
 from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
-from veltrix.domain.commands import Actor, Cancel, RecordPayment, Register, Transfer
+from veltrix.domain.accounts.account import MoneySource
+from veltrix.domain.commands import Actor, Cancel, RecordPayment, Register, ReversePayment, Transfer
 from veltrix.domain.events.event import PaymentTerms, Waitlist
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.limits import NEWEST_RULES
@@ -167,3 +168,32 @@ def test_waiving_the_rest_lowers_donations_first(type_keys, paid_minor, rules, p
     order.pay(0, accept_less=True)
     assert {item.ticket_type: item.price_minor for item in order.stored.items} == prices
     assert order.stored.account.due_minor() == 0
+
+
+@pytest.mark.parametrize(
+    ("type_keys", "paid_minor", "active_types"),
+    [
+        (("std", "gift"), 4_000, ["std"]),
+        (("std", "gift"), 4_001, ["std", "gift"]),
+        (("gift",), 0, ["gift"]),
+    ],
+)
+def test_a_waiver_leaves_no_empty_donation_beside_a_ticket(type_keys, paid_minor, active_types):
+    order = Order(*type_keys)
+    order.pay(paid_minor, accept_less=True)
+    assert (order.active_types(), order.stored.account.due_minor()) == (active_types, 0)
+
+
+def test_an_undone_payment_stays_with_the_payer_when_a_ticket_is_passed_on_again():
+    order = Order("std", "std")
+    order.pay(8_000)
+    order.pass_on()
+    submit, event = order.partition.submit, order.partition.event(order.event)
+    assert (
+        submit(ReversePayment(order.id, "bob", 8_000, MoneySource.AT_DOOR), order.event).decision.refusal
+        is None
+    )
+    to_cy = submit(Transfer(order.id, "cy", dummy_payload("cmd_cy"), 2), order.event).decision
+    for registration in order.stored, order.partition.registration(to_cy.subject):
+        assert registration.account.due_minor() == 4_000
+        assert holder_statement([(event, registration)]).due_minor == 0

@@ -212,6 +212,8 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
     """Whether refunds keep test money apart, so that it is never refunded in place of real money."""
     keeps_donations: bool = False
     """Whether the retained part of a cancelled donation is charged as a donation, not as a fee."""
+    others_reversed_minor: int = 0
+    """The sum of previous holders' payments that were reversed after the tickets had become valid."""
 
     @property
     def has_mixed_money(self) -> bool:
@@ -257,8 +259,8 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
     def due_minor(self) -> int:
         return self.total_minor() - self.funds_minor(Pot.PRICE, Pot.FEE)
 
-    def others_chargeback_minor(self) -> int:
-        """Return what previous holders owe again after chargebacks. The holder is not asked to pay it."""
+    def others_debt_minor(self) -> int:
+        """Return what previous holders owe again after chargebacks or reversals. Only they are asked."""
 
         def of_others_minor(rows: Iterable[TicketCharge | Funds]) -> int:
             # Money that has just arrived is still unassigned, and will pay its payer's debt.
@@ -266,7 +268,8 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
             return sum(row.amount_minor for row in rows if row.order != self.order and row.pot in pots)
 
         charged_back_minor = of_others_minor(part for dispute in self.disputes for part in dispute.parts)
-        return max(0, min(charged_back_minor, of_others_minor(self.charges) - of_others_minor(self.funds)))
+        unpaid_minor = of_others_minor(self.charges) - of_others_minor(self.funds)
+        return max(0, min(charged_back_minor + self.others_reversed_minor, unpaid_minor))
 
     def spendable_minor(self) -> int:
         """Return the money that can pay for the registration's prices and fees.

@@ -84,6 +84,7 @@ class Bookkeeper:
         self.test_payments = account.test_payments
         self._separates_test_money = account.separates_test_money
         self.keeps_donations = account.keeps_donations
+        self.others_reversed_minor = account.others_reversed_minor
         self.lapsed = {
             Claim(price.ticket_number, price.order, Pot.PRICE): price.amount_minor for price in account.lapsed
         }
@@ -116,6 +117,7 @@ class Bookkeeper:
             test_payments,
             self._separates_test_money,
             self.keeps_donations,
+            self.others_reversed_minor,
         )
 
     def charge(self, claim: Claim, amount_minor: int) -> None:

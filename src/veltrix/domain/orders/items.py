@@ -354,6 +354,10 @@ class OrderItems:
         items = sorted(self.items, key=lambda item: bool(item.donation))
         return [item.number for item in items if item.addon is UNSET].index(ticket) + 1
 
+    def places_and_kinds(self, tickets: Sequence[Ticket]) -> tuple[tuple[int, str], ...]:
+        """Return the position and the kind of each ticket, and of only the first member of a group."""
+        return tuple((self.place_of(ticket.number), ticket.kind) for ticket in tickets if not ticket.part_of)
+
     def ticket_types_of(self, ticket: int) -> list[str]:
         """Return the types of an active ticket and its add-ons. A donation has no attendee and gives none."""
         return [

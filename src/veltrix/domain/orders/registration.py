@@ -478,8 +478,10 @@ class Registration(OrderItems, Struct):
         """The sum of its cancellation fees."""
         return sum(ticket.fee_minor for ticket in self.items)
 
-    def others_chargeback_minor(self) -> int:
-        return self.account.others_chargeback_minor() if self.account and self.account.disputes else 0
+    def others_debt_minor(self) -> int:
+        account = self.account
+        lost_money = account and (account.disputes or account.others_reversed_minor)
+        return account.others_debt_minor() if account and lost_money else 0
 
     def spendable_minor(self) -> int:
         """Return the money available for tickets and fees.

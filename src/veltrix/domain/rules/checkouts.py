@@ -59,7 +59,7 @@ def open_payment(context: Context, body: OpenPayment) -> StepResult:
     if due_minor <= 0:
         return refused(Refusal.PAYMENT_REFUSED, "nothing is owed")
     if context.has(Fix.MONEY_STAYS_WITH_PAYER):  # a holder who owes nothing may choose to pay for the giver
-        due_minor = due_minor - registration.others_chargeback_minor() or due_minor
+        due_minor = due_minor - registration.others_debt_minor() or due_minor
     if registration.hold_deadline_ms is not None and registration.hold_deadline_ms <= context.now_ms:
         return refused(Refusal.NOT_HELD, "the time to pay is over")
     # The checkout does not pay for tickets that were already transferred to others.

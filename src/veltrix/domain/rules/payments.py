@@ -159,7 +159,7 @@ def _credit(
     if share.arrived_minor:
         books.receive(share)
         is_holders = share.payer == books.order
-        if is_holders and after.others_chargeback_minor() and context.has(Fix.MONEY_STAYS_WITH_PAYER):
+        if is_holders and after.others_debt_minor() and context.has(Fix.MONEY_STAYS_WITH_PAYER):
             books.pay_holders_prices(share)
     # The payment was made with a provider's test key, which is distinct from test mode.
     if body.test:
@@ -184,7 +184,15 @@ def _credit(
 
 
 def _waive_rest(context: Context, after: Registration) -> None:
-    waive_shortfall(after, own_donations(after) if context.has(Fix.WAIVER_LOWERS_DONATIONS) else ())
+    donations = own_donations(after) if context.has(Fix.WAIVER_LOWERS_DONATIONS) else set()
+    waive_shortfall(after, donations)
+    if after.tickets():  # a donation that is waived in full ends, unless the order has no ticket
+        after.items = tuple(
+            replace(item, active=False, kept_minor=0)
+            if item.number in donations and not item.price_minor
+            else item
+            for item in after.items
+        )
 
 
 def _forward(
@@ -234,8 +242,13 @@ def reverse_payment(context: Context, body: ReversePayment) -> StepResult:
     if body.amount_minor <= 0 or sum(part.amount_minor for part in parts) < body.amount_minor:
         detail = f"{payment_of(after).paid_minor} is paid; {-body.amount_minor} is not"
         return refused(Refusal.PAYMENT_REFUSED, detail)
+    stays_with_payer = after.status is RegistrationStatus.CONFIRMED and context.has(
+        Fix.MONEY_STAYS_WITH_PAYER
+    )
     for part in parts:
         payment = books.payments[part.payment]
+        if stays_with_payer and payment.payer != books.order:
+            books.others_reversed_minor += part.amount_minor
         books.payments[payment.id] = replace(payment, arrived_minor=payment.arrived_minor - part.amount_minor)
     _forget_unused_payments(books)
     if body.accept_less and context.event.status is not EventStatus.CANCELLED:

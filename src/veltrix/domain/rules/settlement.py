@@ -184,7 +184,7 @@ def grant_paid_addons(context: Context, after: Registration, free: dict[str, int
     if after.payment is not UNSET:
         spare_minor = after.spendable_minor() - total_without_held_addons_minor(after)
         if context.has(Fix.MONEY_STAYS_WITH_PAYER):
-            spare_minor += after.others_chargeback_minor()
+            spare_minor += after.others_debt_minor()
         for index, ticket in enumerate(tickets):
             if ticket.addon is UNSET or ticket.price_minor > spare_minor:
                 continue

@@ -392,6 +392,7 @@ def _split_money(
     handover = books.hand_over(received.id, {ticket.number: ticket.price_minor for ticket in tickets}, buyer)
     new_books.take_over(handover, [ticket.number for ticket in received.items])
     new_books.test_payments = books.test_payments
+    new_books.others_reversed_minor = books.others_reversed_minor
     settle(context.event, remaining, books)
     settle(context.event, received, new_books)
 

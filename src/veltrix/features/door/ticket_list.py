@@ -359,7 +359,7 @@ def _registration_tickets(
     due_minor = cash_minor = 0
     if registration.payment is not UNSET:
         statement = statement_of(event, registration)
-        due_minor = max(0, statement.due_minor - registration.others_chargeback_minor())
+        due_minor = max(0, statement.due_minor - registration.others_debt_minor())
         cash_minor = statement.reversible_cash_minor
     unanswered = unanswered_by_ticket(event.spec.form, registration, decrypted) if decrypted else {}
     for index, ticket in registration.indexed(registration.tickets(with_ended=True)):

@@ -528,7 +528,7 @@ def add_organizer_balance(body: RegistrationOut, event: Event, registration: Reg
     statement = statement_of(event, registration)
     body.order, body.payment = order_of(registration), balance_out(registration, statement)
     if body.payment is not UNSET:
-        others_minor = min(statement.due_minor, registration.others_chargeback_minor())
+        others_minor = min(statement.due_minor, registration.others_debt_minor())
         body.payment.previous_holders_due_minor = others_minor or UNSET
     return statement
 

@@ -86,4 +86,4 @@ class CheckoutValidity:
         if event.status is EventStatus.CANCELLED:
             return False
         due_minor = statement_of(event, registration).due_minor
-        return checkout.amount_minor in (due_minor, due_minor - registration.others_chargeback_minor())
+        return checkout.amount_minor in (due_minor, due_minor - registration.others_debt_minor())

@@ -50,10 +50,14 @@ from veltrix.pages.console.people.edit_form import (
 )
 from veltrix.pages.console.people.order import Order, api_path, read_order
 from veltrix.pages.console.people.overtaking import ask_for_waiting_order
-from veltrix.pages.console.people.payment_reversal import plan_reversal, reverse_payment
+from veltrix.pages.console.people.payment_reversal import (
+    plan_reversal,
+    previous_holders_payment,
+    reverse_payment,
+)
 from veltrix.pages.console.people.person_dialogs import DIALOGS, holder_address, note_fields, person_dialog
 from veltrix.pages.console.people.person_view import person_page
-from veltrix.pages.console.people.ticket_change import describe_change, describe_end
+from veltrix.pages.console.people.ticket_change import describe_change, describe_end, describe_waiver
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 
@@ -94,6 +98,7 @@ _RECIPIENT_COUNTS: Final = {
     "return_all": 1,
     "paid_all": 1,
     "enough": 1,
+    "take_back": 1,
 }
 """The number of mail recipients, for actions that do not notify every ticket holder."""
 _LINK_FIELDS: Final[tuple[str, ...]] = ("seat", "order", "payment", "refund", "list")
@@ -198,7 +203,7 @@ async def _confirmation(
     if confirmation_name is None:
         return None
     money = _amount_at_stake(visitor, order, action, amount)
-    choice, note, tickets = "", "", []
+    choice, tickets = "", []
     # A refund of more than is owed needs further choices, such as the ticket that it applies to.
     if balance and order.is_active and isinstance(amount, int) and abs(amount) > (balance.refund_minor or 0):
         if order.can_change:
@@ -208,6 +213,35 @@ async def _confirmation(
                 tickets = await _refundable_tickets(visitor, order)
         elif confirmation_name in ("refund", "give_back") and abs(amount) < balance.paid_minor:
             confirmation_name += "_part"  # the event is cancelled, so the rest becomes a fee
+    note = await _confirmation_note(visitor, order, fields, queries, confirmation_name)
+    name = contact.name if contact else visitor.text["people"]["erased"]
+    recipient_count = _RECIPIENT_COUNTS.get(action, _count_holders(order, fields.get("seat", "")))
+    if action == "admit":
+        return await ask_for_waiting_order(visitor, queries, order, fields, name, recipient_count)
+    other_payers = _previous_holder_names(order) if action in ("return", "return_all") else ""
+    if action == "take_back" and (payment := previous_holders_payment(order, fields)):
+        other_payers = (payment.paid_by and payment.paid_by.name) or visitor.text["people"]["erased"]
+        recipient_count += order.registration.status == "held"  # the holder's reservation is at stake
+    return ask_confirmation(
+        visitor,
+        order.event,
+        fields,
+        confirmation_name,
+        recipient_count,
+        who=other_payers or name,
+        money=money,
+        choice=choice,
+        note=note,
+        tickets=tickets,
+        lines=await describe_waiver(visitor, queries, order) if action == "enough" else (),
+    )
+
+
+async def _confirmation_note(
+    visitor: Visitor, order: Order, fields: Fields, queries: Queries, confirmation_name: str
+) -> str:
+    """Return what a confirmation says about this order's special circumstances; empty if it has none."""
+    action, note = fields["action"], ""
     if confirmation_name in ("refund", "refund_part") and any(online.is_contested for online in order.online):
         note = visitor.text["asks"]["disputed_text"]
     if action == "cancel" and _is_paid_elsewhere(order, fields.get("seat", "")):
@@ -220,23 +254,7 @@ async def _confirmation(
         note = await _describe_price_change(visitor, order, fields, queries)
     if action == "cancel" and await _is_removal_published(order, queries):
         note = f"{note} {visitor.text['draw']['removal_published']}".strip()
-    name = contact.name if contact else visitor.text["people"]["erased"]
-    recipient_count = _RECIPIENT_COUNTS.get(action, _count_holders(order, fields.get("seat", "")))
-    if action == "admit":
-        return await ask_for_waiting_order(visitor, queries, order, fields, name, recipient_count)
-    other_refund_recipients = _previous_holder_names(order) if action in ("return", "return_all") else ""
-    return ask_confirmation(
-        visitor,
-        order.event,
-        fields,
-        confirmation_name,
-        recipient_count,
-        who=other_refund_recipients or name,
-        money=money,
-        choice=choice,
-        note=note,
-        tickets=tickets,
-    )
+    return note
 
 
 def _count_holders(order: Order, number: str) -> int:

@@ -1,17 +1,22 @@
-"""Describes how changing a ticket's type, or ending the ticket early, affects the order's balance."""
+"""Describes how changing a ticket's type, ending the ticket early, or a waiver affects an order's prices."""
 
 from __future__ import annotations
 
 from veltrix.domain.events.event import Event
 from veltrix.domain.money.early_end import possible_ends
 from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
+from veltrix.domain.money.returns import own_donations
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.lookup import active_ticket
+from veltrix.domain.rules.settlement import waive_shortfall
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.statement import Statement, if_ended, if_moved, statement_of
+from veltrix.domain.values import replace
 from veltrix.formats.formatting.number_parsing import whole_number
 from veltrix.foundation.web.problems import FieldFault, invalid_body
 from veltrix.pages.console.common.pages import Fields, Visitor
+from veltrix.pages.console.people.order import Order
+from veltrix.ports.queries import Queries
 
 
 async def describe_change(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> str:
@@ -25,6 +30,28 @@ async def describe_change(visitor: Visitor, event: Event, registration: Registra
     # Simulate the change, and compare the order's totals (its statement) before and after.
     moved = if_moved(event, registration, ticket, target, visitor.fmt.now_ms, as_checkout=as_checkout)
     return _describe_totals(visitor, statement_of(event, registration), statement_of(event, moved))
+
+
+async def describe_waiver(visitor: Visitor, queries: Queries, order: Order) -> list[tuple[str, str]]:
+    """Return the label and the old and new price of each item that waiving the rest makes cheaper."""
+    before = await queries.registration(order.registration.id)
+    if before is None:
+        return []
+    lowers_donations = await visitor.console.has_rules(order.event.id, Fix.WAIVER_LOWERS_DONATIONS.since)
+    after = replace(before)
+    waive_shortfall(after, own_donations(after) if lowers_donations else ())
+    labels = {item.number: order.ticket_label(item) for item in order.registration.items}
+    wording, money = visitor.text["asks"]["lower_price"], visitor.fmt.money
+    return [
+        (
+            labels.get(old.number, ""),
+            wording.format(
+                new=money(new.price_minor, new.currency), old=money(old.price_minor, old.currency)
+            ),
+        )
+        for old, new in zip(before.items, after.items, strict=True)
+        if new.price_minor < old.price_minor
+    ]
 
 
 def end_options(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> dict[str, str]:
