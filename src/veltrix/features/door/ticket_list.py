@@ -96,6 +96,8 @@ class DoorTicket(msgspec.Struct, omit_defaults=True):
     group: int = 0
     buyer: str = ""
     kept_days: tuple[str, ...] = ()
+    passed_on: bool = False
+    separate: bool = False
 
 
 class DoorList(msgspec.Struct):
@@ -365,6 +367,8 @@ def _registration_tickets(
     for index, ticket in registration.indexed(registration.tickets(with_ended=True)):
         status = _ticket_status(registration, ticket)
         door_ticket = DoorTicket(ticket.number, ticket.holder, registration.id, status, ticket.ticket_type)
+        door_ticket.separate = ticket.is_transferred
+        door_ticket.passed_on = _was_passed_on(registration, ticket)
         if decrypted is not None and status in ("valid", "unpaid"):
             attendee = attendee_out(registration, index, decrypted)
             door_ticket.name = attendee.name if attendee else ""
@@ -392,6 +396,14 @@ def _registration_tickets(
             door_ticket.check_ins = check_ins_out(ticket) or []
             door_ticket.unanswered = unanswered.get(ticket.number, [])
         yield door_ticket
+
+
+def _was_passed_on(registration: Registration, ticket: Ticket) -> bool:
+    """Whether the ticket has changed hands, as opposed to only getting a new code for a corrected address."""
+    if ticket.passed_on or ticket.is_transferred:
+        return True
+    has_new_contact = registration.former_holders or registration.holder not in (registration.corrected or ())
+    return ticket.payload is None and ticket.holder > 1 and bool(has_new_contact)
 
 
 def _ticket_status(registration: Registration, ticket: Ticket) -> str:

@@ -7,7 +7,9 @@ an in-memory list of changes, or else from the ledger (the database).
 import hmac
 from unittest.mock import Mock
 
+from tests.support.groups import GALA, TABLE, TICKET, act, buy
 from tests.support.platform import order_body, running_platform, until
+from tests.support.rescheduling import open_event_client
 from veltrix.domain.credentials import ticket_url
 from veltrix.features.door.ticket_list import DoorTicketCache
 
@@ -122,3 +124,20 @@ async def test_all_tickets_are_returned_if_the_cache_is_reset_during_the_read():
     cached, new = Mock(id="ada", version=1), Mock(id="bob", version=1)
     await cache.tickets([cached])
     assert await cache.tickets([cached, new]) == ["ticket of ada", "ticket of bob"]
+
+
+async def test_the_list_marks_tickets_that_have_changed_hands():
+    async with running_platform() as platform:
+        event = await open_event_client(platform, GALA)
+        table, single = await buy(event, TABLE), await buy(event, TICKET, name="Cy")
+        corrected = await buy(event, TICKET, name="Di")
+        await act(event, table, "transfer", contact=order_body("Bob")["contact"], seat=2)
+        await act(event, single, "transfer", contact=order_body("Eve")["contact"])
+        await platform.organizer.patch(
+            f"/v1/registrations/{corrected['id']}",
+            json={"contact": {"name": "Di", "email": "di@example.net"}},
+        )
+        tickets, _, _ = await sync_tickets(platform.client(await platform.new_key("door")), event.id)
+        assert tickets[6]["holder"] == 2, "the corrected address has got a new code"
+        assert [number for number in sorted(tickets) if tickets[number].get("passed_on")] == [2, 5]
+        assert [number for number in tickets if tickets[number].get("separate")] == [2]

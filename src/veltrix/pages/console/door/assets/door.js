@@ -237,6 +237,8 @@ function welcome(tickets, undo = () => decideAll(tickets, true), payment = "") {
 }
 
 function refuse(reason, ticket, more = {}) {
+  // The ticket has its new holder's name, but the code is the giver's.
+  if (reason === "transferred" && ticket?.passed_on) return refuse("passed_on");
   const text = texts.refused[reason] ?? texts.refused.unknown;
   const entry = ticket ? list.entries(ticket, chosen) : {};
   const used = reason === "used" && cameIn(more.time || entry.time, more.by);
@@ -456,7 +458,9 @@ function paid(ticket, payment, undo) {
   const lines = [now.name, payment];
   if (ticket.status === "unpaid" && now.status === "valid") return decideAll([now], false, payment, undo);
   if (list.entries(now, chosen).times > 0) return show("yes", texts.welcome, lines, undo);
-  const open = list.of([now.registration]).flat().filter((each) => !list.refusal(each, chosen, new Date()));
+  const comesAlong = (each) => each.seat === now.seat || !(each.separate || now.separate);
+  const open = list.of([now.registration]).flat().filter(comesAlong)
+    .filter((each) => !list.refusal(each, chosen, new Date()));
   const enter = open.length > 1 ? fill(texts.all, { count: open.length }) : texts.check;
   const ways = open.length ? [button(enter, () => decideAll(open, false))] : [];
   return show("paid", texts.is_paid, lines, undo, null, ways);
@@ -544,7 +548,7 @@ function drawFound(text, found) {
 
 function row(tickets) {
   const made = document.createElement("li");
-  const open = tickets.filter((ticket) => !list.refusal(ticket, chosen, new Date()));
+  const open = tickets.filter((ticket) => !ticket.separate && !list.refusal(ticket, chosen, new Date()));
   const admitAll = button(fill(texts.all, { count: open.length }), () => decideAll(open, false));
   const { buyer } = tickets.find((ticket) => ticket.buyer) ?? {};
   if (buyer) made.append(element("p", fill(texts.bought_by, { name: buyer }), "quiet"));

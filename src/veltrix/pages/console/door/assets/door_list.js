@@ -149,11 +149,13 @@ export class TicketList {
     return [...this.tickets.values()].filter(has).length;
   }
 
-  // The other tickets of a ticket's order that may come in, and have not yet.
-  restOfOrder({ registration, seat }, list, now) {
+  // The other tickets of a ticket's order that may come in, and have not yet. A ticket that was passed on
+  // is its holder's alone.
+  restOfOrder({ registration, seat, separate }, list, now) {
+    if (separate) return [];
     const isMissing = (each) =>
-      each.registration === registration && each.seat !== seat && !this.entries(each, list).times &&
-      !this.refusal(each, list, now);
+      each.registration === registration && each.seat !== seat && !each.separate &&
+      !this.entries(each, list).times && !this.refusal(each, list, now);
     return [...this.tickets.values()].filter(isMissing);
   }
 
