@@ -9,6 +9,7 @@ from veltrix.domain.events.programme import split_ticket_kind_key
 from veltrix.domain.naming import ticket_title
 from veltrix.domain.slots.timetable import Slot, find_slot, item_slots
 from veltrix.formats.formatting.formatter import Formatter
+from veltrix.formats.texts import texts
 
 
 def slot_time(spec: EventSpec, slot: Slot, fmt: Formatter) -> str:
@@ -56,6 +57,17 @@ def short_addon_label(spec: EventSpec, kind: str, fmt: Formatter) -> str:
         if slots_with_title == 1:
             return slot.title.best(fmt.language)
     return ticket_kind_label(spec, kind, fmt)
+
+
+def numbered_tickets_label(
+    spec: EventSpec, tickets: Iterable[tuple[int, str]], fmt: Formatter, locale: str = ""
+) -> str:
+    """Label tickets by their position in the order and their `Ticket.kind`, as in "Ticket 2 · Regular"."""
+    numbered = texts(fmt.language, "pages")["numbered_ticket"]
+    return ", ".join(
+        " · ".join(filter(None, (numbered.format(number=place), ticket_kind_label(spec, kind, fmt, locale))))
+        for place, kind in tickets
+    )
 
 
 def ticket_kind_label(spec: EventSpec, kind: str, fmt: Formatter, locale: str = "") -> str:

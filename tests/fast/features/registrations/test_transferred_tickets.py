@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.support.groups import GALA, GIFT, IN_VAULT, ROOMS, TABLE, TICKET, buy
+from tests.support.groups import GALA, GIFT, IN_VAULT, ROOMS, TABLE, TICKET, act, buy
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import Buyer, restorable_shop
 from tests.support.platform import new_idempotency_key, order_body
@@ -91,6 +91,7 @@ async def test_a_donor_who_passes_on_the_last_ticket_is_only_a_donor(ticket):
         await settle()
         (mail,) = (mail for mail in harness.mailbox.sent.values() if "was passed on" in mail_text(mail))
         assert mail.recipient == "ada@example.org" and b"method=CANCEL" in mail.content
+        assert "Its old QR code no longer works" in mail_text(mail)
         texts = {"en": {"subject": "Thanks", "text": "Thank you."}}
         for type_key, name in ("gift", "ada"), ("std", "bob"):
             message = event.call(
@@ -123,3 +124,63 @@ async def test_after_a_chargeback_only_the_payer_is_asked_to_pay():
         assert (seen["payment"]["due_minor"], seen["seats"][1]["status"]) == (0, "active")
         balance = (await shop.get(f"/v1/registrations/{bob.id}"))["registration"]["payment"]
         assert balance["due_minor"] == balance["previous_holders_due_minor"] == 2500
+
+
+@pytest.mark.parametrize("tickets", [1, 2], ids=["the only ticket", "one of two"])
+async def test_after_an_undone_payment_only_the_payer_is_asked_to_pay(tickets):
+    async with event_with_mail(**GALA) as harness:
+        platform, event = harness.platform, EventClient(harness.platform, harness.event)
+        ada = await buy(event, *[TICKET] * tickets)
+        link = await pass_on(platform, ada["link"], tickets)
+        bob = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]
+        sent = await mails_after(harness, act(event, bob, "payments", amount_minor=-4000, mistaken=True))
+        assert list(sent) == ["ada"]
+        assert not re.search("to pay|Pay €", await fetch_page_text(platform, f"/r/{link}"), re.IGNORECASE)
+        balance = (await event.read(bob))["payment"]
+        assert balance["due_minor"] == balance["previous_holders_due_minor"] == 4000
+
+        await act(event, bob, "payments", amount_minor=4000, source="transfer")
+        assert "previous_holders_due_minor" not in (await event.read(bob))["payment"]
+
+
+async def test_the_givers_page_and_mails_name_the_ticket_that_the_money_is_for():
+    async with event_with_mail(**GALA) as harness:
+        platform, event = harness.platform, EventClient(harness.platform, harness.event)
+        ada = await buy(event, TICKET, {"category": "vip"})
+        link = await pass_on(platform, ada["link"], 2)
+        bob = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]
+        page = await fetch_page_text(platform, f"/r/{ada['link']}")
+        assert "What you passed on Ticket 2 · Front row" in page
+        for order, amount_minor, sentence in (
+            (ada, -4000, "This is about: Ticket 1 · Regular"),
+            (bob, -3000, "This is about what you passed on: Ticket 2 · Front row"),
+        ):
+            undo = act(event, order, "payments", amount_minor=amount_minor, mistaken=True)
+            assert sentence in (await mails_after(harness, undo))["ada"]
+        sent = await mails_after(harness, act(event, bob, "payments", amount_minor=3000, source="transfer"))
+        assert "Ticket 2 · Front row" in sent["ada"]
+
+
+async def test_the_giver_is_told_which_transferred_ticket_was_cancelled():
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        ada = await buy(event, TICKET, {"category": "vip"})
+        bob = {"link": await pass_on(harness.platform, ada["link"], 2)}
+        sent = await mails_after(harness, event.cancel_as_attendee(bob))
+        assert "What you passed on has been cancelled: Ticket 2 · Front row" in sent["ada"]
+
+
+async def test_a_buyer_who_passes_on_the_first_seat_gets_another_code_for_the_table():
+    async with event_with_mail(**GALA) as harness:
+        ada = await buy(EventClient(harness.platform, harness.event), TABLE)
+        await mails_after(harness, pass_on(harness.platform, ada["link"], 1))
+        *_, mail = (mail for mail in harness.mailbox.sent.values() if mail.recipient == "ada@example.org")
+        assert mail.content.count(b"Content-Type: image/png") == 1
+
+
+async def test_a_cancelled_table_is_named_by_its_title():
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        ada = await buy(event, TICKET, TABLE)
+        sent = await mails_after(harness, event.cancel_as_attendee(ada, seat=2))
+        assert "Table" in sent["ada"]

@@ -62,6 +62,8 @@ class PaymentView(NamedTuple):
     """Whether to suggest paying at the door, because a bank transfer may arrive too late."""
     dates: tuple[str, ...] = ()
     """The event dates that the amounts cover, for multi-date bookings and transferred tickets."""
+    given_tickets: str = ""
+    """The transferred tickets that the amounts are for, if they have left the reader's order."""
 
 
 class RefundPreview(NamedTuple):

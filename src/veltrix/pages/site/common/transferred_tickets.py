@@ -25,6 +25,7 @@ from veltrix.domain.statement import orders_statement
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.booked_occurrences import BookingLookup
 from veltrix.formats.formatting.formatter import Formatter
+from veltrix.formats.formatting.slot_labels import numbered_tickets_label
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.pages.site.common.payment_view import PaymentView, bank_transfer_view, payment_view
 from veltrix.ports.queries import Queries
@@ -148,6 +149,10 @@ def transferred_view(
     events = [event for event in current_events(parts) if not event.spec.sells_passes]
     dates = tuple(fmt.when(event.spec.starts_ms(), event.spec.time_zone) for event in events)
     view = view._replace(dates=dates)
+    order = access.registration
+    if access.order == order_of(order) and not order.former_holders:
+        given = [ticket for ticket in order.tickets(with_ended=True) if ticket.passed_on]
+        view = view._replace(given_tickets=numbered_tickets_label(spec, order.places_and_kinds(given), fmt))
     if not view.due:
         return view
     deadline_ms = shared_deadline_ms(part.registration for part in parts)

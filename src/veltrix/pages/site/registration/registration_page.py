@@ -596,10 +596,12 @@ class RegistrationPages:
         return str(text.get(f"done_{action}", ""))
 
     def _cancellation_message(self, request: HttpRequest, access: RegistrationAccess, ticket: Ticket) -> str:
-        """The message that confirms a cancellation: it names an add-on by its title, and a ticket by its
-        position."""
+        """The message that confirms a cancellation: it names a single ticket by its position, and an add-on
+        or a group ticket by its title."""
         text: Mapping[str, str] = texts(self._pages.language(request), "pages")
-        if ticket.admits:
+        members = access.registration.tickets(with_ended=True)
+        is_group = any(member.part_of == (ticket.part_of or ticket.number) for member in members)
+        if ticket.admits and not is_group:
             return text["done_seat"].format(number=access.registration.place_of(ticket.number))
         spec = self._pages.translated(request, access.cached_event.event).spec
         return text["done_addon"].format(

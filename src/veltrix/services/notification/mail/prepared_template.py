@@ -42,7 +42,7 @@ from veltrix.formats.formatting.locales import regional
 from veltrix.formats.formatting.mail_cards import days_card, event_card, event_deadline, event_moment
 from veltrix.formats.formatting.mail_environment import mail_wording
 from veltrix.formats.formatting.refund_terms import offer_deadline, refund_terms_for
-from veltrix.formats.formatting.slot_labels import slots_label, ticket_kind_label
+from veltrix.formats.formatting.slot_labels import numbered_tickets_label, slots_label, ticket_kind_label
 from veltrix.ports.branding import NO_BRANDING, Branding
 from veltrix.ports.notification.attachments import Attachment
 from veltrix.ports.notification.mail_branding import branding_values
@@ -159,6 +159,12 @@ class Variant(NamedTuple):
     """Whether the mail links to the page on which the recipient can book another time."""
     changes_several: bool = False
     """Whether several tickets were cancelled or moved."""
+    paid_tickets: tuple[tuple[int, str], ...] = ()
+    """After a transfer, the position and the kind of each ticket that a mail about money concerns."""
+    is_cancelled_since: bool = False
+    """Whether those tickets were cancelled after the recipient had transferred them."""
+    renews_group_code: bool = False
+    """Whether the transferred ticket may have had the only code that was mailed for its group."""
     needs_slot: bool = False
     """Whether a slot's cancellation has left the ticket without a required slot."""
     days_cancelled: bool = False
@@ -344,6 +350,8 @@ class PreparedTemplate:
         event_id = self._event.id if has_page else ""
         values |= branding_values(branding, self._sender.base_url, event_id, with_cover=self.layout.cover)
         values |= {"is_donation": variant.is_donation, "keeps_donation": variant.keeps_donation}
+        paid_tickets = numbered_tickets_label(self._event.spec, variant.paid_tickets, self._fmt, self._locale)
+        values |= {"paid_tickets": clean(paid_tickets), "is_cancelled_since": variant.is_cancelled_since}
         values["is_voucher"] = self._event.spec.sells_only_vouchers
         values["brand"] = clean(branding.name)
         links_to_tickets = self.has_link and not variant.is_donation
@@ -707,6 +715,8 @@ def _layout(variant: Variant, custom: CustomText | None) -> Layout:
         and "seats" not in custom.used_personal_variables
     ):
         layout = replace(layout, passes_tickets=False)  # also omits the QR code images
+    if variant.renews_group_code:
+        layout = replace(layout, codes=True)
     if variant.is_donation:  # a donation admits nobody, so it has no calendar entry or QR code
         method = CANCEL if variant.has_lost_last_ticket else None
         layout = replace(layout, method=method, codes=False, tickets=layout.tickets or layout.codes)

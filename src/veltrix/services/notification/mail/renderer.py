@@ -95,6 +95,7 @@ from veltrix.services.notification.mail.schedule_variants import (
     with_schedule,
 )
 from veltrix.services.notification.mail.ticket_lines import AddOnLine, Balance, TicketLine, balance_of
+from veltrix.services.notification.mail.transfer_variants import with_transfers
 from veltrix.services.notification.notice_data import NoticeData, is_named_by_contact
 
 _log = get_logger("notification")
@@ -387,7 +388,7 @@ def _variant(
     variant = Variant(
         kind, registration.status, is_attendee, locale, today_ms, is_donation=registration.is_donation
     )
-    variant = _with_changed_items(variant, data.fact, registration)
+    variant = with_transfers(_with_changed_items(variant, data.fact, registration), data)
     if kind is NoticeKind.INVOICE:
         variant = _with_documents(variant, data, files)
     if data.previous_holder is not None:  # the recipient has transferred the tickets to somebody else
@@ -430,6 +431,7 @@ def _variant(
     if (
         registration.addons(with_ended=True)
         or is_attendee
+        or kind is NoticeKind.TICKET_CANCELLED
         or data.giver_key_id
         or data.earlier_registration
         or registration.payment is not UNSET
@@ -564,6 +566,9 @@ def _details(kind: NoticeKind, data: NoticeData) -> Details:
     else:
         addons = []
     addons = [ticket for ticket in addons if not ticket.admits]  # a donation is named like an add-on
+    if kind is NoticeKind.TICKET_CANCELLED and not data.fact.together:  # and so is a group ticket
+        members = (ticket for ticket in registration.tickets(with_ended=True) if ticket.part_of)
+        addons += filter(data.fact.is_about, members)
     return _payment_details(kind, data)._replace(
         has_ticket_link=any(
             ticket.person is not UNSET and ticket.payload is data.payload

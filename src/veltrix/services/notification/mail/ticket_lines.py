@@ -554,12 +554,15 @@ def with_one_code_per_group(tickets: Sequence[TicketLine]) -> list[TicketLine]:
     for ticket in tickets:
         parties.setdefault(ticket.party or ticket.number, []).append(ticket)
     lines = []
-    for first, *others in parties.values():
-        lines.append(first)
-        if not first.code or any(other.attendee or not other.code for other in others):
-            lines += others
+    for members in parties.values():
+        own = [member for member in members if member.status_label != "given_away"]
+        if not all(member.code for member in own) or any(member.attendee for member in own[1:]):
+            lines += members
             continue
-        for other in others:
+        for other in members:
+            if other not in own[1:]:
+                lines.append(other)
+                continue
             last = lines[-1]
             # Merge a further member of a group ticket into that ticket's line.
             if other.part_of == last.number:
