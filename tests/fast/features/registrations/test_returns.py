@@ -153,7 +153,9 @@ async def test_new_holder_cancels_the_tickets_but_not_the_givers_donation():
         page = words((await harness.platform.public.get(f"/r/{received['link']}")).text)
         assert "Order cancelled" in page
         mails = [mail_text(mail) for mail in harness.mailbox.sent.values()]
-        assert [text.count("(cancelled)") for text in mails if " cancelled" in text and "std" in text] == [2]
+        to_giver, to_holder = (text for text in mails if " cancelled" in text and "std" in text)
+        assert "What you passed on has been cancelled" in to_giver
+        assert (to_giver.count("(cancelled)"), to_holder.count("(cancelled)")) == (0, 2)
         assert sum("To be refunded: €80" in text for text in mails) == 1
 
 

@@ -49,7 +49,7 @@ async def describe_waiver(visitor: Visitor, queries: Queries, order: Order) -> l
                 new=money(new.price_minor, new.currency), old=money(old.price_minor, old.currency)
             ),
         )
-        for old, new in zip(before.items, after.items, strict=True)
+        for old, new in zip(before.priced_units(), after.priced_units(), strict=True)
         if new.price_minor < old.price_minor
     ]
 
