@@ -183,4 +183,4 @@ async def test_a_cancelled_table_is_named_by_its_title():
         event = EventClient(harness.platform, harness.event)
         ada = await buy(event, TICKET, TABLE)
         sent = await mails_after(harness, event.cancel_as_attendee(ada, seat=2))
-        assert "Table" in sent["ada"]
+        assert "Table was cancelled" in sent["ada"]

@@ -428,18 +428,21 @@ def _variant(
         variant = variant._replace(rebooked_from=person.instead_of.starts)
     if registration.booking and kind in (NoticeKind.EXPIRED, NoticeKind.CANCELLED):
         variant = variant._replace(is_part_of_booking=True)
-    if (
-        registration.addons(with_ended=True)
-        or is_attendee
-        or kind is NoticeKind.TICKET_CANCELLED
-        or data.giver_key_id
-        or data.earlier_registration
-        or registration.payment is not UNSET
-    ):
+    if is_attendee or _has_details(kind, data):
         variant = variant._replace(details=_details(kind, data))
     if kind is NoticeKind.EVENT_CHANGED:
         variant = _with_change(variant, data)
     return with_day(variant, data) if data.event.spec.days else variant
+
+
+def _has_details(kind: NoticeKind, data: NoticeData) -> bool:
+    return bool(
+        data.registration.addons(with_ended=True)
+        or kind is NoticeKind.TICKET_CANCELLED
+        or data.giver_key_id
+        or data.earlier_registration
+        or data.registration.payment is not UNSET
+    )
 
 
 def _with_changed_items(variant: Variant, fact: Fact, order: Registration) -> Variant:
