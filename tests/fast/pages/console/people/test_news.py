@@ -59,3 +59,11 @@ async def test_sent_news_links_to_the_sales_from_its_source():
         await asyncio.sleep(5)
         page = await owner.open(owner.page.url.path)
         assert "by=referrals" in page and "news-2027-01-13-next-term" in page
+
+
+async def test_the_erasure_of_a_follower_says_that_the_record_of_sent_news_stays():
+    async with running_console() as (platform, _, sign_in):
+        await follow(platform, "ada")
+        owner = await sign_in()
+        dialog = await owner.open("/console/people/person/erase?email=ada%40example.org")
+        assert "the subjects of news" in dialog and "Tickets and payments stay" not in dialog
