@@ -125,6 +125,10 @@ _SLOW_TESTS = (
     ),
     _from_locks("release", python=CHECKOUT / "requirements-release.lock"),
     _from_maven("verapdf", SUPPORT / "invoices/verapdf/pom.xml"),
+    _from_debian("redis", "redis-server redis-tools", "bin/redis-server", "redis-server --version"),
+    Tool(
+        "pretix", environments.fetch_pretix, inputs=lambda: f"{_sum(environments.PRETIX_LOCK)} {sys.version}"
+    ),
 )
 
 TOOLS = {tool.name: tool for tool in (*_BUILT, *_CLUSTER, *_TESTS, *_SLOW_TESTS)}

@@ -9,6 +9,7 @@ from scripts.engines.commands import run, works_unprivileged
 from scripts.engines.directory import CHECKOUT, ENGINES, publish
 
 PATRONI_LOCK = CHECKOUT / "requirements-patroni.lock"
+PRETIX_LOCK = CHECKOUT / "requirements-pretix.lock"
 
 
 def install_python_lock(folder: Path, lock: Path) -> None:
@@ -29,6 +30,11 @@ def fetch_patroni(folder: Path) -> None:
     """Install Patroni for an unprivileged user, who cannot write bytecode there later."""
     _create(folder, _unprivileged_python(folder), "--compile", "--require-hashes", "-r", PATRONI_LOCK)
     publish(folder / "bin/patroni")
+
+
+def fetch_pretix(folder: Path) -> None:
+    """Install pretix with bytecode, as pip would, so that no measured process compiles its modules."""
+    _create(folder, sys.executable, "--compile", "--require-hashes", "-r", PRETIX_LOCK)
 
 
 def _create(folder: Path, python: str | Path, *packages: str | Path) -> None:

@@ -6,8 +6,10 @@ import sys
 
 import pytest
 
+from benchmarks.compare.results import Results, Scenario
+from benchmarks.compare.shop import PRODUCTS
 from tests.support.paths import ROOT
-from tests.support.programs import program
+from tests.support.programs import installed, program
 
 
 @pytest.mark.slow
@@ -112,6 +114,26 @@ def test_a_quick_run_measures_the_simulator():
     for expected in ("a core's pace", "under load", "POSTs/s", "goal: 100 : 1", "the event loop"):
         assert expected in result.stdout
     assert "FAILED" not in result.stdout
+
+
+@pytest.mark.slow
+def test_a_quick_run_compares_veltrix_with_pretix(tmp_path):
+    installed("pretix")
+    installed("kafka")
+    for name in ("etcd", "nginx", "redis-server"):
+        program(name)
+    file = tmp_path / "results.json"
+    command = [sys.executable, "-m", "benchmarks.compare", "--quick", "--results", file]
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
+    for expected in ("cores, memory", "PostgreSQL", "Times as many as pretix", "Oversold tickets"):
+        assert expected in result.stdout
+    results = Results.read(file)
+    for product in PRODUCTS:
+        (competition,) = results.sales_of(product, Scenario.COMPETITION)
+        assert competition.stored_tickets == len(competition.ticket_waits_s) == competition.capacity
+        assert (competition.without_result, competition.discrepancies) == (0, [])
+        assert f">{product}</text>" in file.with_suffix(".svg").read_text()
 
 
 @pytest.mark.slow

@@ -1,0 +1,1 @@
+"""Measures Veltrix beside pretix, in one run on the same cores."""

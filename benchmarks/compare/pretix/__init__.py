@@ -1,0 +1,1 @@
+"""Runs pretix, and buys its tickets."""
