@@ -172,12 +172,16 @@ def check_mailed_times(shop: Shop, outcome: Outcome, mails: list[Mail]) -> datet
 
 async def check_invoice(shop: Shop, orders: list[Json], *, was_requested: bool) -> None:
     path = f"/v1/registrations/{orders[0]['id']}"
+    if shop.givers_order and shop.givers_order["id"] != orders[0]["id"]:
+        # A donation has stayed in the giver's order, and the giver's invoice covers both orders.
+        path = f"/v1/registrations/{shop.givers_order['id']}"
+        orders = [*orders, (await shop.get(path))["registration"]]
     if was_requested:
         documents = await shop.get(f"{path}/invoices")
     else:
         body = {"buyer": BILLING_ADDRESS}
         if shop.cell.way is Way.TICKET_TRANSFER:
-            body |= select((await shop.get(path))["former_holders"][0], "order")
+            body |= select(shop.givers_order, "order")
         documents = await shop.post(f"{path}/invoices", body)
     expect("the invoiced amount", sum(map(signed_total, documents["items"])), amount("total", *orders))
 

@@ -96,7 +96,7 @@ class Model:
         if self._cell.ending:
             return Outcome(tuple(tickets), total, self._refund_of_ending(tickets, total))
         if self._cell.way is Way.TICKET_TRANSFER and tickets[0].item["category"] == DONATION:
-            return Outcome(tuple(tickets), total, None)  # only its giver takes back a donation
+            return Outcome(tuple(tickets[1:]), self._total(tickets[1:], 1), None)  # it stays with the donor
         rows = (item["slots"] for item in self._sale.event.get("programme", ()))
         staying = sum(
             self._sale.ticket_types[ticket.item["category"]].get("admits", 1) for ticket in tickets[1:]

@@ -161,7 +161,7 @@ async def added_extra(shop: Shop) -> Script:
 
 
 async def ticket_transfer(shop: Shop) -> Script:
-    order = await shop.buy(contact=shop.new_contact())
+    order = shop.givers_order = await shop.buy(contact=shop.new_contact())
     yield
     await shop.post(f"{order['own_path']}/transfer", {"contact": shop.contact}, public=True)
 

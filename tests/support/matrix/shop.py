@@ -106,6 +106,7 @@ class Shop:
         self.cell = cell
         self.sale = cell.before
         self.contact = self.new_contact()
+        self.givers_order: Json = {}
         self.events: list[str] = []
         self.series = ""
         self._pending_shift = cell.interlude.postponed_by

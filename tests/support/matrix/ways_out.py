@@ -61,9 +61,8 @@ async def _take(shop: Shop, way_out: WayOut, link: str, order: Json) -> int | No
         return None
     if way_out in (WayOut.BOX_OFFICE, WayOut.BOX_OFFICE_OF_CANCELLED_EVENT):
         return await _return_at_door(shop, ticket)
-    return await _cancel_as_holder(
-        shop, link, ticket["number"] if way_out is WayOut.HOLDER_CANCELS_TICKET else None
-    )
+    number = ticket["number"] if way_out is WayOut.HOLDER_CANCELS_TICKET else None
+    return await _cancel_as_holder(shop, link, number, is_all=not number or len(tickets_of(order)) == 1)
 
 
 async def _return_at_door(shop: Shop, ticket: Json) -> int:
@@ -76,10 +75,11 @@ async def _return_at_door(shop: Shop, ticket: Json) -> int:
     return previewed_minor
 
 
-async def _cancel_as_holder(shop: Shop, link: str, number: int | None) -> int | None:
+async def _cancel_as_holder(shop: Shop, link: str, number: int | None, *, is_all: bool) -> int | None:
+    """Cancel a ticket or the order. The page offers an order's only ticket as "All tickets"."""
     page = await shop.client.transport.request("GET", f"/r/{link}/cancel", {}, b"")
     options = page.content.decode().split('<div class="option">')[1:]
-    wanted = [str(number)] if number else []
+    wanted = [] if is_all else [str(number)]
     option = "".join(text for text in options if re.findall(r'name="seat" value="(\d+)"', text) == wanted)
     is_accepted = False
     with suppress(RefusedError):

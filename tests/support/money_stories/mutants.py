@@ -80,8 +80,8 @@ MUTANTS = (
         48,
         Patch(
             "veltrix.domain.statement",
-            "ticket, now_ms, by)",
-            "ticket, 2 * now_ms, by)",
+            "ticket, now_ms, by, rules)",
+            "ticket, 2 * now_ms, by, rules)",
         ),
     ),
     MoneyMutant(

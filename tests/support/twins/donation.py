@@ -53,7 +53,7 @@ _QUESTIONS = [
     {"key": "phone", "label": "Emergency phone", "kind": "text"},
 ]
 _INVITED = "invited@example.org"
-_SALE_IS_OVER = ("event_ended", "window_over", "not_open")
+_SALE_IS_OVER = ("event_cancelled", "event_ended", "window_over", "not_open")
 _SUBJECT = "The door code"
 _DONATION = re.compile(r"\bgift\b|donation|donor|/r/\w+/cancel\b", re.IGNORECASE)
 """The link to the dialog for returns may be there only for a donation. `_return_dialog` reads the dialog."""
