@@ -94,7 +94,8 @@ class ClassListPages(PageGroup):
                 for count in (0,) if is_ticked else range(check_ins, 0, -1):
                     body = scan | {"scan_id": f"{key}/{number}/{count}", "undo": not is_ticked}
                     await visitor.api.post(f"/v1/events/{visitor.event_id}/check-ins", body)
-        return visitor.redirect(_path(visitor, day, visitor.query.get("cursor")), "saved")
+        path = _path(visitor, day, visitor.query.get("cursor"))
+        return visitor.redirect(path, "saved" if visitor.api.has_written else "unchanged")
 
     async def _load(self, visitor: Visitor) -> _ClassList:
         """Load a page of the chosen day's tickets. Raises `Problem` for a day that has not begun."""
