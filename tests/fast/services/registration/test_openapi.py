@@ -93,6 +93,7 @@ def test_every_api_problem_code_is_documented_by_some_operation():
             "openid_unknown",
             "passkey_refused",
             "too_many_passkeys",
+            "dates_updating",
         ),  # console only
     }
 
