@@ -6,7 +6,7 @@ from itertools import islice
 import pytest
 
 from veltrix.domain.commands import Approve, Register
-from veltrix.domain.facts import ADMITTED_AHEAD, TICKET_ENDED
+from veltrix.domain.facts import OVERTAKINGS, TICKET_ENDED
 from veltrix.domain.money import early_end
 from veltrix.lab.invariants.capacity import check_seats
 from veltrix.lab.simulator import checks
@@ -20,7 +20,7 @@ def test_invariants_hold_while_the_organizer_overtakes(monkeypatch, full: bool):
     admissions, complaints_without_choice = Counter(), []
 
     def check_and_count(facts, continued, counts, commands):
-        admitted = [numbered for numbered in facts if numbered.fact.reason == ADMITTED_AHEAD]
+        admitted = [numbered for numbered in facts if numbered.fact.reason in OVERTAKINGS]
         admissions.update(type(commands[numbered.offset].body) for numbered in admitted)
         complaints_without_choice.extend(check_seats(facts, continued, counts))
         return check_seats(facts, continued, counts, commands)

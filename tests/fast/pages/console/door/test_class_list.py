@@ -164,7 +164,9 @@ async def test_invoice_books_and_certificate_of_a_student_who_leaves_at_a_cancel
         await post_payment(platform, order, -6_000)
 
         today = datetime.fromtimestamp(wall_clock.now_ms() / 1000, UTC).date()
-        first, second = (format_day(today - timedelta(days=days_ago), "en") for days_ago in (8, 1))
+        first, second = (
+            " ".join(format_day(today - timedelta(days=days_ago), "en").split()) for days_ago in (8, 1)
+        )
         invoice = " ".join(
             text_of_pdf((await api.get(f"/v1/registrations/{order}/invoices/3/pdf")).content).split()
         )

@@ -104,7 +104,10 @@ async def test_the_people_tab_of_a_series_searches_all_its_dates(monkeypatch):
     monkeypatch.setattr(tabs, "_ROWS", 2)
     async with running_console() as (platform, _, sign_in):
         series = await create_weekly_series(platform)
-        order = await place_order(platform, (await fetch_dates(platform, series))[3]["event"])
+        dates = await fetch_dates(platform, series)
+        for date in dates[:2]:  # these fill the first page
+            await place_order(platform, date["event"], "Bo")
+        order = await place_order(platform, dates[3]["event"])
         await place_order(platform, await platform.open_event(), "Adam")
         owner, path = await sign_in(), f"/console/series/{series}/attendees"
         assert "ada@example.org" not in await owner.open(path)

@@ -830,7 +830,11 @@ async def test_each_attendee_of_an_order_has_a_row():
 
 async def test_every_person_dialog_opens_in_each_language_but_not_for_viewers():
     async with running_console() as (platform, _, sign_in):
+        days = [{"starts_at": f"2031-06-{day}T09:00", "ends_at": f"2031-06-{day}T17:00"} for day in (10, 11)]
         event = await platform.open_event(
+            starts_at=days[0]["starts_at"],
+            ends_at=days[-1]["ends_at"],
+            days=days,
             categories=[{"key": "std"}, {"key": "vip"}, {"key": "eat", "addon_to": []}],
             payment={"at_door": True},
         )

@@ -187,14 +187,25 @@ async def test_a_row_stays_in_the_series_while_any_date_has_sold_one_of_its_seat
         assert set(await values_of(platform, events, "hall")) == {"A-B: 1-4"}
 
 
-async def test_a_change_reaches_an_edited_next_date_but_no_date_that_has_begun():
+async def test_a_row_stays_in_the_series_while_a_running_date_has_sold_one_of_its_seats():
+    async with running_console() as (platform, _, sign_in):
+        series, events = await create_run(platform)
+        await platform.register(events[0], order_body() | IN_LAST_ROW)
+        advance_clock_to(platform, "2031-03-18T20:00")
+        refusal = await edit_seats(await sign_in(), series, "remove", "B")
+        assert "seat 1 in row B, which is booked" in refusal
+        assert set(await values_of(platform, events, "hall")) == {"A-B: 1-4"}
+
+
+@pytest.mark.parametrize(("time", "first_hall"), [("20:00", "A: 1-4"), ("21:01", "A-B: 1-4")])
+async def test_a_change_reaches_an_edited_next_date_but_no_date_that_has_ended(time, first_hall):
     async with running_console() as (platform, _, sign_in):
         series, events = await create_run(platform)
         await platform.organizer.patch(f"/v1/events/{events[1]}", json={"description": "With a reception"})
-        advance_clock_to(platform, "2031-03-18T20:00")
+        advance_clock_to(platform, f"2031-03-18T{time}")
         await edit_seats(await sign_in(), series, "remove", "B")
         await wait_for_series(platform, series)
-        assert await values_of(platform, events[:3], "hall") == ["A-B: 1-4", "A: 1-4", "A: 1-4"]
+        assert await values_of(platform, events[:3], "hall") == [first_hall, "A: 1-4", "A: 1-4"]
 
 
 async def test_a_new_time_and_price_of_the_series_reach_an_edited_first_date():
