@@ -272,6 +272,7 @@ class Fix(Enum):
     WAIVER_LOWERS_DONATIONS = 16, "waivers that lower donations first"
     POSTPONEMENT_IN_XML = 16, "electronic invoices that name a postponed event's planned date"
     DAYS_KEEP_PLAN = 16, "moved days that remember their planned start"
+    PAST_DAYS_MOVE = 16, "making up a day that is over"
     LATE_WITHDRAWALS = 16, "withdrawing a consent after its event was cancelled"
 
     def __init__(self, since: int, summary: str) -> None:

@@ -463,7 +463,7 @@ def remind(context: Context, body: Remind) -> StepResult:
 
 
 def move_day(context: Context, body: MoveDay) -> StepResult:
-    """Reschedule a day that is not over. The order of days may change, but days must not overlap."""
+    """Reschedule a day, even a past one. The order of days may change, but days must not overlap."""
     return _change_day(context, body, FactKind.EVENT_DAY_MOVED)
 
 
@@ -475,7 +475,11 @@ def cancel_day(context: Context, body: CancelDay) -> StepResult:
 def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> StepResult:
     event = context.event
     spec = with_changed_day(
-        event.spec, body, context.now_ms, follows_slots=context.has(Fix.DAY_REFUND_FOLLOWS_SLOTS)
+        event.spec,
+        body,
+        context.now_ms,
+        follows_slots=context.has(Fix.DAY_REFUND_FOLLOWS_SLOTS),
+        moves_past=context.has(Fix.PAST_DAYS_MOVE),
     )
     if spec == event.spec:
         return accepted()
@@ -503,7 +507,7 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
 
 
 def with_changed_day(
-    spec: EventSpec, body: MoveDay | CancelDay, now_ms: int, *, follows_slots: bool = True
+    spec: EventSpec, body: MoveDay | CancelDay, now_ms: int, *, moves_past: bool, follows_slots: bool = True
 ) -> EventSpec | Fault:
     """Return the specification with the day moved or cancelled, or the validation error that forbids it."""
     day = spec.day(body.day)
@@ -511,7 +515,7 @@ def with_changed_day(
         return Fault("day", "no_choice")
     refund = DayRefund(now_ms, follows_slots)
     if isinstance(body, MoveDay):
-        changed_day = _moved_day(spec, day, body, now_ms)
+        changed_day = _moved_day(spec, day, body, now_ms, moves_past=moves_past)
     else:
         changed_day = _cancelled_day(day, body, refund)
     if isinstance(changed_day, Fault):
@@ -524,14 +528,14 @@ def with_changed_day(
     return faults[0] if faults else changed_spec
 
 
-def _moved_day(spec: EventSpec, day: Day, body: MoveDay, now_ms: int) -> Day | Fault:
+def _moved_day(spec: EventSpec, day: Day, body: MoveDay, now_ms: int, *, moves_past: bool) -> Day | Fault:
     moved = replace(day, starts_local=body.starts_local, ends_local=body.ends_local)
     zone = spec.time_zone
     if day.cancelled:
         return Fault("starts_local", "day_is_cancelled")
     if moved == day:
         return day
-    if day.planned_end_ms(zone) <= now_ms:
+    if day.planned_end_ms(zone) <= now_ms and (day.took_place or not moves_past):
         return Fault("starts_local", "day_is_over")
     if fault := next(check_period("", moved, zone), None):
         return fault

@@ -143,7 +143,7 @@ class DayOperations:
 
         A retry gets the first result.
         """
-        cached_event, _ = await self._load(request)
+        cached_event, day = await self._load(request)
         route = f"POST {_PATH}/{name}"
         identity = self._submitter.request_identity(request, route)
         envelope = self._submitter.envelope(
@@ -155,7 +155,7 @@ class DayOperations:
             return await self._submitter.decided_response(request, earlier_decision)
         # The decider refuses a change to a cancelled or ended event, so that needs no preparation.
         if cached_event.event.status not in (EventStatus.CANCELLED, EventStatus.ENDED):
-            spec = self._validate_change(cached_event.event, command)
+            spec = await self._validate_change(cached_event.event, day, command)
             # Keep the check-in staff's links valid until the event's new end.
             await self._helper_links.extend_link_retention(cached_event.event, spec.planned_end_ms())
             if isinstance(command, CancelDay) and _needs_cancellation_job(
@@ -171,9 +171,13 @@ class DayOperations:
                 )  # fmt: skip
         return await self._submitter.submit(request, identity, envelope, cached_event.partition)
 
-    def _validate_change(self, event: Event, command: MoveDay | CancelDay) -> EventSpec:
+    async def _validate_change(self, event: Event, day: Day, command: MoveDay | CancelDay) -> EventSpec:
         """Return the event's spec after the command. Raises `Problem` if the change is invalid."""
-        result = with_changed_day(event.spec, command, self._clock.now_ms())
+        now_ms = self._clock.now_ms()
+        is_over = day.planned_end_ms(event.spec.time_zone) <= now_ms
+        # Check-ins would move with their day, so only a past day that nobody attended can be made up.
+        moves_past = isinstance(command, MoveDay) and is_over and not await self._was_attended(event, day)
+        result = with_changed_day(event.spec, command, now_ms, moves_past=moves_past)
         if isinstance(result, Fault):
             raise invalid_body(FieldFault(_JSON_POINTERS.get(result.field, ""), result.code, result.params))
         if isinstance(command, MoveDay):
@@ -181,6 +185,13 @@ class DayOperations:
                 if is_skipped_time(getattr(command, name), event.spec.time_zone):
                     raise invalid_body(FieldFault(_JSON_POINTERS[name], "skipped_time"))
         return result
+
+    async def _was_attended(self, event: Event, day: Day) -> bool:
+        await self._queries.sync_reads()
+        async for order in rows_of(registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)):
+            if any(ticket.is_checked_in(day) for ticket in order.tickets()):
+                return True
+        return False
 
     @Operation(
         "GET",

@@ -12,6 +12,7 @@ from veltrix.domain.commands import (
     CheckIn,
     EndTicket,
     Move,
+    MoveDay,
     RecordPayment,
     RefundDay,
 )
@@ -193,3 +194,10 @@ def test_the_share_of_a_ticket_paid_elsewhere_is_left_to_the_organizer():
     order = course.order.with_items(lambda ticket: replace(ticket, price_minor=0, arranged=paid_elsewhere))
     end_early(SPEC, order, order.item(1), DAYS[2])
     assert elsewhere_refund_minor(course.partition.event(course.event), order) == 6_000
+
+
+@pytest.mark.parametrize(("rules", "refusal"), [(15, Refusal.INVALID_CHANGE), (NEWEST_RULES, None)])
+def test_a_past_day_can_be_made_up(rules, refusal):
+    course = Course(rules=rules)
+    course.partition.now_ms = SPEC.day("day-2").planned_end_ms(SPEC.time_zone)
+    assert course.refusal(MoveDay("day-2", "2027-05-08T10:00", "2027-05-08T18:00")) is refusal

@@ -197,14 +197,12 @@ def _row(visitor: Visitor, event: EventOut, day: DayOut) -> DayRow:
         badge = Badge(visitor.text["series"]["past"], "plain")
     date = fmt.day(event.actual(day.planned_start), zone, weekday=True)
     hours = fmt.hours(day.planned_start, day.planned_end, zone)
-    # A day without a badge has not ended. In a draft, even a past day can be corrected.
-    may_move = not day.cancelled and (badge is None or event.status == "draft")
     return DayRow(
         key=day.key,
         date=date,
         hours=hours,
         badge=badge,
-        may_move=may_move and not event.postponed_at,
+        may_move=not (day.cancelled or event.postponed_at),
         may_cancel=not (day.cancelled or event.postponed_at) and len(_uncancelled_days(event)) > 1,
     )
 

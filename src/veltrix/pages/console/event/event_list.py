@@ -36,6 +36,7 @@ from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.payment_methods import TextOut
 from veltrix.foundation.schemas.seat_counts import PlaceCounts, PlacesOut, Seats
 from veltrix.foundation.web.requests import HttpResponse
+from veltrix.pages.console.common.api import key_of
 from veltrix.pages.console.common.event_days import schedule_of
 from veltrix.pages.console.common.events import is_paid, text_of
 from veltrix.pages.console.common.member_events import listed_event, member_query, read_events
@@ -45,6 +46,7 @@ from veltrix.pages.console.event.tasks import task_line
 from veltrix.pages.kit.parts import Badge, Link
 from veltrix.ports.access import Scope
 from veltrix.ports.event_query import FINISHED, UPCOMING, EventOrder, EventQuery
+from veltrix.ports.members import Role
 from veltrix.ports.paging import find_events
 
 EVENTS_SHOWN: Final = 48  # entries on one page of the list
@@ -128,6 +130,8 @@ class EventListPages(PageGroup):
     @console_page("GET", "", "events", ANY_ROLE)
     async def list_events(self, visitor: Visitor) -> HttpResponse:
         """List one page of the events under a filter. A search ignores the filter."""
+        if visitor.member.role is Role.DOOR:
+            return await _check_in_list(visitor)
         query = visitor.query
         groups = await _group_by_filter(visitor)
         search = query.get("q", "")[: limits.SEARCH_TEXT_MAX_CHARS]
@@ -213,7 +217,17 @@ class EventListPages(PageGroup):
         return cards, is_complete
 
 
-def _event_card(visitor: Visitor, event: EventOut, places: PlacesOut, figure: str) -> EventListCard:
+async def _check_in_list(visitor: Visitor) -> HttpResponse:
+    """List the next events at which a member of the door staff can check people in."""
+    key = key_of(visitor.member)
+    query = EventQuery(key.organizer, ids=key.events or None, statuses=UPCOMING)
+    events = await read_events(visitor, query, EVENTS_SHOWN)
+    return visitor.page(
+        "check_in_events.html", cards=[_event_card(visitor, event, None, "") for event in events]
+    )
+
+
+def _event_card(visitor: Visitor, event: EventOut, places: PlacesOut | None, figure: str) -> EventListCard:
     fmt = visitor.fmt
     zone = event.time_zone
     when = fmt.days(event.start, event.end, zone)
@@ -229,7 +243,7 @@ def _event_card(visitor: Visitor, event: EventOut, places: PlacesOut, figure: st
         title=title,
         status=status,
         when=when,
-        places=places.private_slots or places,
+        places=places and (places.private_slots or places),
         figure=figure,
     )
 

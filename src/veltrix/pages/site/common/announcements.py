@@ -107,8 +107,10 @@ class HolderAnnouncements:
             schedule = party_schedule(
                 event.spec, registration, [access.ticket_number] if access.ticket_number else ()
             )
+            own_days = {entry.day for entry in schedule}
+            own_changes = [change for change in changes if change.day is None or change.day in own_days]
             announcements += _announce_changes(
-                changes, event, fmt, schedule_moves(event, schedule, changes[0].version)
+                own_changes, event, fmt, schedule_moves(event, schedule, changes[0].version)
             )
         try:
             messages = await self._pins.find(event, registration, access.ticket_number)

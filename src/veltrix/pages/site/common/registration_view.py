@@ -505,7 +505,10 @@ class RegistrationViewBuilder:
             heading = texts(self._language, "pages")["slots"]["choose_time"]
         if registration.is_application:
             return self._application_status(heading)
-        is_past = status is RegistrationStatus.CONFIRMED and event.spec.has_ended(self._now_ms)
+        own_spec = event.spec
+        if registration.ends_early():
+            own_spec = scheduled_for(registration, own_spec, [self._only_ticket] if self._only_ticket else ())
+        is_past = status is RegistrationStatus.CONFIRMED and own_spec.has_ended(self._now_ms)
         has_ended = is_past or (event.status is EventStatus.ENDED and status in ACTIVE)
         if has_ended and not (event.spec.sells_passes or self._has_late_slots()):
             return status, text["status_over"], ""

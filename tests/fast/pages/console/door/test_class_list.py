@@ -213,3 +213,40 @@ async def test_certificates_are_not_released_under_pinned_rules():
         path = f"/v1/events/{await platform.open_event()}/print-design"
         response = await platform.organizer.put(path, json={"certificates": {"released": True}})
         assert "upgrade_in_progress" in response.text
+
+
+async def test_a_teacher_finds_the_course_on_the_start_page():
+    async with running_course() as (platform, sign_in, event, _):
+        other = await platform.open_event()
+        teacher = await sign_in(Role.DOOR)
+        page = await teacher.open("/console")
+        assert f'href="/console/events/{event}/door"' in page and other in page
+        limited = await sign_in(Role.DOOR, events=(event,))
+        page = await limited.open("/console")
+        assert f'href="/console/events/{event}/door"' in page and other not in page
+
+
+async def move_day(member, event, day):
+    """Move a day to the week after the course."""
+    date = f"{datetime.fromtimestamp(wall_clock.now_ms() / 1000, UTC) + timedelta(weeks=5):%Y-%m-%d}"
+    fields = form_of(await member.open(f"/console/events/{event}/days/{day}/move"))
+    times = {"starts_at": f"{date}T18:00", "ends_at": f"{date}T20:00"}
+    return await member.send(fields | times, str(member.page.url))
+
+
+async def test_a_missed_evening_is_made_up_afterwards_and_a_leaver_does_not_pay_for_it():
+    async with running_course() as (platform, sign_in, event, (ada, bo)):
+        office = await sign_in()
+        await tick(office, event, "day-1", n1=True)
+        assert "a day that is over" in await move_day(office, event, "day-1")
+        await move_day(office, event, "day-2")
+        days = (await platform.organizer.get(f"/v1/events/{event}")).json()["days"]
+        assert [day["key"] for day in days] == ["day-1", "day-3", "day-4", "day-5", "day-2"]
+        path = f"/v1/registrations/{ada['registration']['id']}"
+        ended = await platform.organizer.post(f"{path}/end-ticket", json={"seat": 1, "from_day": "day-3"})
+        assert ended.is_success, ended.text
+        page = (await platform.public.get(f"/r/{ada['link']}")).text
+        assert "€20" in page and "New time" not in page
+        assert "You’re going" not in page and "This event is over" in page
+        page = (await platform.public.get(f"/r/{bo['link']}")).text
+        assert "New time" in page and "You’re going" in page

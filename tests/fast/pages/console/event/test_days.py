@@ -211,7 +211,7 @@ async def test_new_multi_day_event_gets_days_but_overnight_event_does_not(ends, 
 
 
 async def test_only_what_can_be_done_to_a_day_is_offered():
-    """A past day cannot be moved. A cancelled day and the last remaining day cannot be cancelled."""
+    """A past day can be made up. A cancelled day and the last remaining day cannot be cancelled."""
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         today = datetime.now(UTC)
@@ -223,7 +223,7 @@ async def test_only_what_can_be_done_to_a_day_is_offered():
         )
         path = f"/console/events/{event}/days"
         page = await ada.open(path)
-        assert "day-1/move" not in page and "day-1/cancel" in page and "day-2/move" in page
+        assert "day-1/move" in page and "day-1/cancel" in page and "day-2/move" in page
         await platform.organizer.post(f"/v1/events/{event}/days/day-1/cancel", json={})
         for dialog in "day-1/move", "day-1/cancel", "day-2/cancel":
             await ada.open(f"{path}/{dialog}")
