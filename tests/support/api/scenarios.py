@@ -198,7 +198,7 @@ async def followers(walk):
     await walk("requestSaleAlert", public=True, event=event)
     await walk("confirmSignUp", public=True, proof=await mailed_proof(walk.platform))
     await walk.read("getFollowSettings", "listFollowers", "listSaleAlerts")
-    await walk("getSaleAlerts", event=event)
+    await walk.read("getSaleAlerts", event=event)
     (follower,) = (await walk.platform.organizer.get("/v1/followers")).json()["items"]
     await walk("removeFollower", follower=follower["id"])
 

@@ -8,6 +8,7 @@ from unittest.mock import AsyncMock
 from tests.support.console.calibrator import BlockingCalibrator
 from tests.support.form_law.sample import Console, State
 from tests.support.growth.installation import SETTLE_S, pass_days
+from tests.support.messaging.news import follow
 from tests.support.rescheduling import store_inactive_codes
 from tests.support.restores import simulate_restore_and_pause
 from tests.support.slots import programme_item
@@ -113,6 +114,11 @@ async def _expiring_names(console: Console) -> str:
     return "/console/name-expiry"
 
 
+async def _follower(console: Console) -> str:
+    await follow(console.installation, "fiona")
+    return "/console/followers"
+
+
 STATES: dict[str, State] = {
     "activateCodes": _inactive_codes,
     "catchUpMail": _mail_account,
@@ -121,6 +127,7 @@ STATES: dict[str, State] = {
     "drawWithoutBeacon": _overdue_beacon,
     "markTestPayment": _payment_without_mode,
     "measure": _unmeasured_server,
+    "removeFollower": _follower,
     "resumeAfterRestore": _restored_backup,
     "setPriceArea": _seating_plan,
     "settleUnaccounted": _unknown_payment,

@@ -637,7 +637,7 @@ async def test_personal_data_page_lists_the_mails_that_the_person_opted_out_of()
         opt_out = {"email": "ada@example.org", "category": "reminder"}
         (await platform.organizer.post("/v1/suppressions", json=opt_out)).raise_for_status()
         owner = await sign_in()
-        assert "reminder" in await owner.open(f"/console/events/{event}/people/{registration_id}/data")
+        assert "Reminders" in await owner.open(f"/console/events/{event}/people/{registration_id}/data")
 
 
 async def test_personal_data_is_exported_as_page_and_json_then_erased():
