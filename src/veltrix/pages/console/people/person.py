@@ -454,9 +454,22 @@ def _payment_request(visitor: Visitor, order: Order, fields: Fields) -> tuple[st
     }
     body |= {name: fields[name] for name in ("source", "day") if fields.get(name)}
     body |= _refunded_ticket(fields)
-    # A payment that arrives after all dates of a booking were cancelled applies to the whole booking.
-    is_late = isinstance(amount, int) and amount > 0 and order.booking.given_up
-    return "dates/payments" if fields["action"] == "paid_all" or is_late else "payments", body
+    is_for_booking = fields["action"] == "paid_all" or (
+        isinstance(amount, int) and _is_payment_for_booking(order, amount)
+    )
+    return "dates/payments" if is_for_booking else "payments", body
+
+
+def _is_payment_for_booking(order: Order, amount_minor: int) -> bool:
+    """Whether a payment that is entered on one date applies to all dates that were booked together.
+
+    It does if all dates were cancelled, or if it exceeds the date's price. Unlike the amount due, the price
+    is still the same when the form is submitted twice, so that the repetition records nothing.
+    """
+    if order.booking.given_up:
+        return amount_minor > 0
+    price_minor = order.payment.total_minor if order.payment else 0
+    return len(order.booking.dates) > 1 and 0 < price_minor < amount_minor
 
 
 async def _remind(visitor: Visitor, order: Order, key: str) -> None:

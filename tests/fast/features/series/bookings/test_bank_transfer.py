@@ -102,6 +102,24 @@ async def test_import_skips_course_payments_already_recorded_manually(manual_eur
         assert sum(await balances(platform, ids)) == sum(manual_euros) * 100
 
 
+@pytest.mark.parametrize(
+    ("euros", "expected"),
+    [(150, [2500] * 6), (50, [2500, 2500, 0, 0, 0, 0]), (25, [0, 2500, 0, 0, 0, 0])],
+)
+async def test_payment_above_the_price_of_one_date_is_recorded_once_for_the_whole_booking(euros, expected):
+    """The payment is entered on the order of the second date, and the form is submitted twice."""
+    async with running_console() as (platform, _, sign_in):
+        _, ids, _ = await book_course_by_transfer(platform)
+        booking = (await platform.organizer.get(f"/v1/registrations/{ids[1]}/dates")).json()
+        path = f"/console/events/{booking['dates'][1]['event']}/people/{ids[1]}"
+        member = await sign_in()
+        await member.open(f"{path}?open=paid")
+        form = member.hidden_fields() | {"action": "paid", "amount": str(euros), "source": "transfer"}
+        for _ in range(2):
+            await member.send(form, path)
+            assert await balances(platform, ids) == expected
+
+
 async def test_cancelled_course_has_one_refund_total_and_one_refund_account():
     """The fee is half of €150, so €10 of the €85 paid is refunded. The payment had reached four dates."""
     async with invoicing_platform() as platform:

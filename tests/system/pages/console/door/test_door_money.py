@@ -17,6 +17,7 @@ from tests.support.console.in_browser import check_page
 from tests.support.platform import EVENT, order_body
 from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.series.date_changes import fetch_registration
+from tests.support.series.series import create_weekly_series, fetch_dates
 from tests.support.serving import served
 from tests.support.site.conference import ACCOUNT
 from tests.support.site.type_changes import change_to_childs_ticket
@@ -32,9 +33,9 @@ def tab(tmp_path_factory):
         yield started
 
 
-async def open_check_in(tab, platform, url, event):
+async def open_check_in(tab, platform, url, event, **link_settings):
     """Open the check-in page as a helper, and wait until it is saved for offline use."""
-    helper_link = (await platform.organizer.post(f"/v1/events/{event}/doors")).json()
+    helper_link = (await platform.organizer.post(f"/v1/events/{event}/doors", json=link_settings)).json()
     await tab.emulate(width=320, dark=False, language="en")
     await tab.open(url + helper_link["url"][helper_link["url"].index("/door/") :])
     await tab.fill({"Your name": "Tom"})
@@ -223,6 +224,21 @@ async def test_ticket_of_another_event_shows_no_guest_name(tab):
         _, message = await scan(tab, foreign)
         assert "Elsewhere" in message
         assert "Ada" not in message
+        assert "Change date" not in message
+
+
+async def test_refused_ticket_of_another_date_leads_to_the_choice_of_dates(tab):
+    """A link for all dates leaves the phone on the date that the helper chose last."""
+    async with running_console() as (platform, _, _), served(platform) as url:
+        first = await platform.open_event(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
+        dates = await fetch_dates(platform, await create_weekly_series(platform, event=first))
+        (code,) = await register_tickets(platform, dates[1]["event"], "Eve")
+        await open_check_in(tab, platform, url, first, all_dates=True)
+        kind, message = await scan(tab, code)
+        assert kind == "no"
+        assert "Change date" in message
+        await tab.leave("document.querySelector('[data-part=money] button').click()")
+        assert await tab.run("document.querySelector('select[name=date]').length") == len(dates)
 
 
 async def test_amount_due_says_how_many_tickets_it_covers(tab):

@@ -248,9 +248,12 @@ function refuse(reason, ticket, more = {}) {
     : [];
   const owing = reason === "unpaid" && ticket?.due_minor ? ticket : null;
   const due = owing && owed(ticket);
-  const rest = used && ticket ? admitRest(ticket) : [];
+  const ways = used && ticket ? admitRest(ticket) : [];
+  // In a series, the ticket may be right, and the phone still on an earlier date.
+  const dates = part("dates");
+  if (reason === "other_event" && dates) ways.push(button(dates.textContent, () => dates.click()));
   const kind = reason === "lost" ? "look" : "no"; // the ticket of a lost order is genuine
-  show(kind, text.title, [...named, used || fill(text.text ?? "", more), due], null, owing, rest);
+  show(kind, text.title, [...named, used || fill(text.text ?? "", more), due], null, owing, ways);
 }
 
 // -- scans -----------------------------------------------------------------------------------------
