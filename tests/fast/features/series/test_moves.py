@@ -110,6 +110,17 @@ async def test_every_date_and_its_free_slots_can_be_chosen_for_a_change_of_date(
         assert "done=date" in (await platform.public.post(path, data=form)).headers["location"]
 
 
+async def test_change_of_date_mentions_a_payment_only_if_there_is_one():
+    async with running_platform() as platform:
+        prices = {name: PRICED_EVENT[name] for name in ("categories", "payment")}
+        _, events = await create_rebookable_series(platform, **prices)
+        first = EventClient(platform, events[0])
+        for order, is_paid in ((await first.buy(), True), (await first.order("Bob"), False)):
+            dialog = (await platform.public.get(f"/r/{order['link']}/date")).text
+            assert "date" in form_of(dialog)
+            assert ("Your payment moves" in dialog) == is_paid
+
+
 @pytest.mark.parametrize("is_moved_alone_first", [False, True])
 @pytest.mark.parametrize("offers_refund", [False, True])
 async def test_organizer_decides_on_the_refund_for_paid_later_dates(is_moved_alone_first, offers_refund):

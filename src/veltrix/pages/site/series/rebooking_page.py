@@ -69,6 +69,7 @@ class RebookingSections:
         - `instead`: the start and link of the replacement, if the order was already rebooked.
         - `why`: the reason why rebooking is impossible.
         - `choice`: the `DateChoice`, only for the dialog.
+        - `has_paid`: whether there is a payment that moves to the new date.
         - `same_refunds`: whether the refund deadlines stay, instead of moving with the date.
         """
         # `access.ticket_number` is set for a link to a single ticket, which may not rebook the whole order.
@@ -110,6 +111,7 @@ class RebookingSections:
             "instead": None,
             "why": "",
             "due": due,
+            "has_paid": statement_of(event, access.registration).paid_minor > 0,
             "choice": choice,
             "same_refunds": refunds_from_ms is not None,
             "series": series_path,
