@@ -113,7 +113,9 @@ async def _time_slots(platform: RemotePlatform) -> None:
         programme_item("entry", "10:00", "seat", capacity=3),
         programme_item("tour", "11:00", place="Gate"),
     ]
-    event = await platform.create_event("acme", "museum", categories=ticket_types, programme=programme)
+    event = await platform.create_event(
+        "acme", "museum", categories=ticket_types, programme=programme, payment={"at_door": True}
+    )
     ticket = {"category": "seat", "slot": "entry/1", "timed_addons": [{"category": "tour", "slot": "tour/1"}]}
     body = {"contact": {"name": "Tim Timed", "email": "tim@example.org"}, "seats": [ticket]}
     created = await platform.api("acme", "POST", f"/v1/events/{event}/registrations", body)

@@ -11,7 +11,6 @@ from tests.support.growth.installation import SETTLE_S, pass_days
 from tests.support.messaging.news import follow
 from tests.support.rescheduling import store_inactive_codes
 from tests.support.restores import simulate_restore_and_pause
-from tests.support.slots import programme_item
 from veltrix.features.payments.online.records import PaymentRecord, Stage
 from veltrix.features.payments.online.unaccounted import Unaccounted, UnaccountedKind
 from veltrix.features.people.expiry import COUNT_JOB, CountParams
@@ -36,14 +35,6 @@ async def _seating_plan(console: Console) -> str:
     event = console.sample.ids["draft"]
     (await console.api.patch(f"/v1/events/{event}", json={"hall": "[room]\nA: 1-8"})).raise_for_status()
     return f"/console/events/{event}/seating/area"
-
-
-async def _entry_slots(console: Console) -> str:
-    path = f"/v1/events/{console.sample.ids['draft']}"
-    event = (await console.api.get(path)).json()
-    row = programme_item("court", event["starts_at"][11:16], event["categories"][0]["key"])
-    (await console.api.patch(path, json={"programme": [row]})).raise_for_status()
-    return f"/console/events/{event['id']}/slots/hours"
 
 
 async def _inactive_codes(console: Console) -> str:
@@ -122,7 +113,6 @@ async def _follower(console: Console) -> str:
 STATES: dict[str, State] = {
     "activateCodes": _inactive_codes,
     "catchUpMail": _mail_account,
-    "changeEntryHours": _entry_slots,
     "checkPaymentAccount": _provider_account,
     "drawWithoutBeacon": _overdue_beacon,
     "markTestPayment": _payment_without_mode,
