@@ -30,7 +30,7 @@ from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.jobs.reactions import BatchReaction, ReactionName, ReactionStore
 from veltrix.foundation.records.store import RecordStore
 
-_GATHER_S: Final = 2.0  # orders within this time cost one write
+_GATHER_S: Final = 10.0  # orders within this time share the six database calls of a round
 _NEW_FOR_MS: Final = limits.DAY_MS  # a reaction also gets all past facts, which are no news
 _REMEMBERED_ORDERS: Final = 100
 _SEATING_FACTS: Final = frozenset(
