@@ -170,7 +170,7 @@ async def test_invoice_books_and_certificate_of_a_student_who_leaves_at_a_cancel
         invoice = " ".join(
             text_of_pdf((await api.get(f"/v1/registrations/{order}/invoices/3/pdf")).content).split()
         )
-        assert " ".join(f"Date of service {first} – {second}".split()) in invoice
+        assert f"Date of service {first} – {second}" in invoice
         assert "Net €32.00 25% VAT on €32.00 €8.00 Total €40.00 Paid." in invoice
 
         documents, payments, taxes, _, open_invoices, *_ = await workbook_rows(platform, f"{today:%Y-%m}")
