@@ -1,7 +1,8 @@
 """Creates, reads and revokes the links that confirm a sign-up.
 
 A token is the encrypted sign-up, so that the link does not show the address. It works only while its record
-exists, which has nothing but the keyed hash of the address, and expires with the link.
+exists, which has nothing but the keyed hash of the address. The links of a repeated sign-up share one record,
+which expires with the newest link.
 """
 
 from __future__ import annotations
@@ -35,6 +36,14 @@ class SignUp(NamedTuple):
     """The event whose sale the person waits for; empty for following the organizer."""
 
 
+class Link(NamedTuple):
+    """The content of a token."""
+
+    sign_up: SignUp
+    record_id: str
+    expires_ms: int
+
+
 class SignUpLinks:
     def __init__(self, documents: Documents, signer: Signer, entropy: Entropy, clock: Clock) -> None:
         self._clock = clock
@@ -47,24 +56,32 @@ class SignUpLinks:
     async def create(self, sign_up: SignUp) -> str:
         """Return the token of a new link."""
         organizer, email, event = sign_up
-        link_id, now_ms = self._entropy.token(_ID_BYTES).hex(), self._clock.now_ms()
+        address, now_ms = self._hashes.of(organizer, email), self._clock.now_ms()
         expires_ms = now_ms + limits.SIGN_UP_LINK_DAYS * limits.DAY_MS
-        address = self._hashes.of(organizer, email)
-        await self._records.add(
-            self._records.new(organizer, link_id, event, now_ms, about=address, expires_ms=expires_ms)
-        )
-        encrypted = self._cipher.encrypt(msgspec.msgpack.encode((sign_up, link_id)), None)
+        for record in await self._records.load_all(organizer, about=address):
+            if record.value == event and await self._records.change(record, event, expires_ms=expires_ms):
+                break
+        else:
+            record_id = self._entropy.token(_ID_BYTES).hex()
+            record = self._records.new(
+                organizer, record_id, event, now_ms, about=address, expires_ms=expires_ms
+            )
+            await self._records.add(record)
+        encrypted = self._cipher.encrypt(msgspec.msgpack.encode(Link(sign_up, record.id, expires_ms)), None)
         return base64.urlsafe_b64encode(encrypted).decode().rstrip("=")
+
+    def decrypt(self, token: str) -> Link:
+        """Like `read`, but also accepts a link that is expired or revoked."""
+        try:
+            return msgspec.msgpack.decode(self._cipher.decrypt(decode_base64url(token), None), type=Link)
+        except (ValueError, InvalidTag, msgspec.DecodeError):
+            raise Problem("sign_up_link_over") from None
 
     async def read(self, token: str) -> SignUp:
         """Raises `Problem` sign_up_link_over for a token that is invalid, expired or revoked."""
-        try:
-            content = self._cipher.decrypt(decode_base64url(token), None)
-            sign_up, link_id = msgspec.msgpack.decode(content, type=tuple[SignUp, str])
-        except (ValueError, InvalidTag, msgspec.DecodeError):
-            raise Problem("sign_up_link_over") from None
-        record = await self._records.get(sign_up.organizer, link_id)
-        if record is None or record.document.expires_ms <= self._clock.now_ms():
+        sign_up, record_id, expires_ms = self.decrypt(token)
+        record = await self._records.get(sign_up.organizer, record_id)
+        if record is None or expires_ms <= self._clock.now_ms():
             raise Problem("sign_up_link_over", params={"link_organizer": sign_up.organizer})
         return sign_up
 

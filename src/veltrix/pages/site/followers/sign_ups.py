@@ -164,11 +164,23 @@ class SignUpPages:
         problems=("not_found", "sign_up_link_over", "too_many_sign_ups"),
     )
     async def confirm(self, request: HttpRequest) -> None:
-        sign_up = await self._followers.links.read(request.params["proof"])
+        links, token = self._followers.links, request.params["proof"]
+        try:
+            sign_up = await links.read(token)
+        except Problem:
+            if request.is_resumed and await self._is_stored(links.decrypt(token).sign_up):
+                return  # the interrupted attempt has used the link
+            raise
         subject = await self._subject(request, sign_up.organizer, sign_up.event)
         if subject.is_too_late:
             raise Problem("not_found")
         await self._store(request, sign_up, subject.wording)
+
+    async def _is_stored(self, sign_up: SignUp) -> bool:
+        organizer, email, event = sign_up
+        if event:
+            return await self._sale_alerts.books.get(organizer, event, email) is not None
+        return await self._followers.get(organizer, email) is not None
 
     async def _store(self, request: HttpRequest, sign_up: SignUp, wording: str) -> None:
         organizer, email, event = sign_up
