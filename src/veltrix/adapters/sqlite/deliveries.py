@@ -63,6 +63,8 @@ from veltrix.ports.system import Clock
 
 _HAS_FAILED: Final = "status IN ('refused', 'dead', 'expired', 'suppressed')"
 """The predicate of a partial index, which a query must repeat literally to use that index."""
+_IS_NEWS: Final = f"kind = '{NoticeKind.MESSAGE}' AND event = ''"
+"""Likewise."""
 _SCAN_CHUNK_ROWS: Final = 20_000
 """Rows that a search reads before it lets other tasks run."""
 _DELIVERY_COLUMNS: Final = f"place, status, attempts, detail, due_ms, tried_ms, planned_ms, {NOTICE_COLUMNS}"
@@ -147,6 +149,8 @@ class SqliteDeliveries(FileStore):
         if wanted.endpoint and not is_indexed:
             condition += " AND channel = 'webhook' AND recipient = ?"
             values.append(wanted.endpoint)
+        elif wanted.recipient and (wanted.kind, wanted.event) == (NoticeKind.MESSAGE, ""):
+            condition += f" AND {_IS_NEWS}"
         elif wanted.event and not is_indexed:
             condition += " AND event <> ''"
         deliveries: list[Delivery] = []

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from itertools import chain
 
 from veltrix.domain.credentials import Signer
+from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.features.messaging.mail_deletion import delete_spool_files
 from veltrix.features.messaging.message_sending import read_message
 from veltrix.features.messaging.suppressions import email_hashes
@@ -44,7 +45,6 @@ class NewsMailData(PersonalDataStore):
     async def _deliveries(self, subject: DataSubject) -> AsyncIterator[Delivery]:
         hashes = (email_hashes(self._signer, subject.organizer, email) for email in subject.emails)
         for recipient in chain.from_iterable(hashes):
-            wanted = NoticeFilter(subject.organizer, recipient=recipient)
+            wanted = NoticeFilter(subject.organizer, event="", kind=NoticeKind.MESSAGE, recipient=recipient)
             async for delivery in all_deliveries(self._notification.deliveries, wanted):
-                if delivery.notice.is_news:
-                    yield delivery
+                yield delivery

@@ -76,6 +76,7 @@ CREATE INDEX notices_unsent ON notices (organizer) WHERE detail = 'not sent: onl
 CREATE INDEX notices_unsent_of_messages ON notices (seq)
     WHERE partition = -3 AND detail = 'not sent: only written to a file';
 CREATE INDEX notices_of_messages ON notices (seq, status) WHERE partition = -3;
+CREATE INDEX notices_of_news_reader ON notices (recipient) WHERE kind = 'message' AND event = '';
 
 -- Who the notices are for, up to the place in `listed`. Only an erasure asks, and completes the list before.
 -- An index on `notices` would cost every notice the writing of a page, because recipients come in no order.
