@@ -494,7 +494,12 @@ async def _messages(platform: RemotePlatform, event: str) -> None:
     for send_when in sends:
         message = {"texts": texts, "to": {"category": "regular"}, "guests": False, "send": send_when}
         await platform.api("acme", "POST", f"/v1/events/{event}/messages", message)
-    news = {"texts": {"en": {"subject": "Next year", "text": "Hello {{ name }}"}}, "to": {"followers": True}}
+    news_texts = {
+        "en": {"subject": "Next year", "text": "Hello {{ name }}"},
+        "de": {"subject": "Nächstes Jahr", "text": "Hallo {{ name }}"},
+        "fr": {"subject": "L'an prochain", "text": "Bonjour {{ name }}"},
+    }
+    news = {"texts": news_texts, "to": {"followers": True}}
     for send_when in ({"when": "at", "time": "2031-03-01T09:00:00+01:00"}, {"when": "now"}):
         await platform.api("acme", "POST", "/v1/news", news | {"send": send_when})
 

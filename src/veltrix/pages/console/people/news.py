@@ -70,9 +70,10 @@ class OrganizationNewsPages(PageGroup):
         news = view.message
         if message_forms.is_editable(visitor, news):
             return await _form(visitor, _fields_of(news), news)
-        body = markdown_to_html(next(iter(news.texts.values())).text)
+        language = _shown_language(visitor, news)
+        body = markdown_to_html(news.texts[language].text)
         with suppress(Problem):  # a presented event is over
-            request = {"texts": news.texts, "events": news.events}
+            request = {"texts": {language: news.texts[language]}, "events": news.events}
             body = letter_body((await visitor.api.call(NewsPreview, "POST", _PREVIEW_PATH, request)).html)
         return visitor.page(
             "message.html",
@@ -179,8 +180,12 @@ def _fields_of(news: NewsOut) -> Fields:
 def _summary(visitor: Visitor, news: NewsOut, lists: Sequence[MembershipList]) -> NewsSummary:
     groups = [visitor.text["news"][group] for group in _GROUPS if getattr(news.to, group)]
     groups += [each.name for each in lists if each.id in news.to.membership_lists]
-    words = news.texts.get(visitor.language) or next(iter(news.texts.values()))
+    words = news.texts[_shown_language(visitor, news)]
     return NewsSummary(news, words.subject, ", ".join(groups), message_forms.status_badge(visitor, news))
+
+
+def _shown_language(visitor: Visitor, news: NewsOut) -> str:
+    return visitor.language if visitor.language in news.texts else next(iter(news.texts))
 
 
 def _languages(visitor: Visitor) -> list[str]:
