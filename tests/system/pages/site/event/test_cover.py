@@ -31,5 +31,6 @@ async def test_covers_are_whole_and_the_button_is_on_the_first_screen(tmp_path):
                 await tab.open(f"{url}/e/{event}")
                 assert (await tab.run(f"{COVER}.src")).endswith(picture)
                 assert await tab.run(f"getComputedStyle({COVER}).objectFit") == "contain"
+                assert await tab.run(f"getComputedStyle({COVER}).borderRadius") == "0px"
                 assert await tab.run(f"{COVER}.clientHeight") >= 100
                 assert 500 < await tab.run(f"{BUTTON}.getBoundingClientRect().bottom") <= PHONE_HEIGHT
