@@ -110,6 +110,7 @@ class DuplicateFinder:
         self._guests_by_name: dict[str | None, list[_ExistingRegistration]] = defaultdict(list)
         # By name: the imported guests who still lack an address, and whom no row has matched yet.
         self._unmatched_guests: dict[str, list[Registration]] = defaultdict(list)
+        self._unlisted_names: set[str] = set()  # of the imported guests whose address is in no row
         self._registered_commands: set[str] = set()  # of the registrations that the searches have found
         self._searches: dict[_Group, asyncio.Task[dict[str, Registration]]] = {}
 
@@ -130,22 +131,26 @@ class DuplicateFinder:
                 raise Problem("event_busy")
             await asyncio.sleep(_POLL_S)
 
-    async def load_guests_without_address(self) -> None:
-        """Load the guests who are matched by name. No index has names, so this reads every order.
+    async def load_guests(self) -> None:
+        """Load the guests who are compared by name. No index has names, so this reads every order.
 
         A guest may have been renamed, or given an address, since the last import.
         """
         names = {name for person, name in self._rows_by_group if person == NO_ADDRESS}
         event = self._cached_event.event.id
-        seen_people = {person for person, _ in self._rows_by_group}  # these have rows of their own
+        listed_people = {person for person, _ in self._rows_by_group}
+        seen_people = set(listed_people)  # these have rows of their own
         async for page in registration_pages(self._ports.queries, Filter(event)):
             orders = [order for order in page if order.source is not Source.PUBLIC]
             contacts = await decrypt_payloads(self._ports.vault, event, [order.payload for order in orders])
             for order, contact in zip(orders, contacts, strict=True):
                 if contact is None:
                     continue
-                if not contact.email and order.source is Source.IMPORT and order.status in ACTIVE:
-                    self._unmatched_guests[fold_name(contact.name)].append(order)
+                if order.source is Source.IMPORT and order.status in ACTIVE:
+                    if not contact.email:
+                        self._unmatched_guests[fold_name(contact.name)].append(order)
+                    elif order.person not in listed_people:
+                        self._unlisted_names.add(fold_name(contact.name))
                 is_candidate = names and (not contact.email or fold_name(contact.name) in names)
                 if is_candidate and order.person not in seen_people:
                     seen_people.add(order.person)
@@ -178,6 +183,10 @@ class DuplicateFinder:
                 guests.remove(guest)
                 return guest
         return None
+
+    def may_have_changed_address(self, row: RowIdentity) -> bool:
+        """Whether a guest of the row's name was imported with an address that the file no longer lists."""
+        return bool(row.person) and row.guest_name in self._unlisted_names
 
     async def find_by_id(self, registration_id: str) -> Registration | None:
         """This event's registration with the id that a row of a re-imported export carries."""

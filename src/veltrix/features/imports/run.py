@@ -451,7 +451,7 @@ class ImportRun:
         """Wait until earlier registrations are visible, and load what the rows need. Return any failure."""
         try:
             await duplicates.wait_until_decided()
-            await duplicates.load_guests_without_address()
+            await duplicates.load_guests()
             self._supports_arrangements = await self._submitter.gateway.has_journal(
                 self._cached_event.partition
             )
@@ -489,6 +489,9 @@ class ImportRun:
             if existing is None:
                 existing = await duplicates.claim_guest(identity)
                 row.adds_address = existing is not None
+            if existing is None and duplicates.may_have_changed_address(identity):
+                # Only a warning, because the row may be a namesake from another list.
+                row.warnings.append(FieldFault("/contact/name", "other_address"))
         except PortError as error:
             _log.warning("port_failed", route=self._request_identity.route, error=str(error))
             return Problem("unavailable"), None

@@ -134,3 +134,10 @@ async def test_postponement_counts_only_mailboxes_and_reports_the_guests_without
         member = await sign_in()
         page = await member.open(f"/console/events/{event}/postpone")
         assert "1 person gets an e-mail" in page and "3 guests have no e-mail address" in page
+
+
+async def test_the_import_page_asks_only_for_a_name_in_each_row():
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event()
+        member = await sign_in()
+        assert "with a name in each row" in await member.open(f"/console/events/{event}/files")
