@@ -30,7 +30,7 @@ _BUYERS_FOR_A_WORKER = 2
 
 
 class InvalidSale(Exception):
-    """A sale that prepares the measurement has failed its checks."""
+    """A sale that prepares the measurement has failed its checks, or no time is left for a sale."""
 
 
 @dataclass(frozen=True)
@@ -126,7 +126,7 @@ class Comparison:
         self.log(f"pretix with {workers}")
         pretix.installation.run_workers(workers)
         at_once = _BUYERS_FOR_A_WORKER * workers.gunicorn
-        self._prepare(pretix, Load(at_once, at_once), at_once)
+        self._prepare(pretix, Load(at_once, 2 * at_once), at_once)
 
     def _take_turn(self, shop: Shop, workers: Workers) -> None:
         if shop.name == PRETIX:
@@ -160,6 +160,8 @@ class Comparison:
         self, shop: Shop, scenario: Scenario, people: int, at_once: int, capacity: int = _AMPLE_CAPACITY
     ) -> Sale:
         patience_s = self._began_s + self.sizes.limit_s - time.monotonic()
+        if patience_s <= 0:
+            raise InvalidSale("the time is up: this machine is too slow or too busy")
         demand = Demand(scenario, people, at_once, capacity, patience_s, self.sizes.mails_timeout_s)
 
         async def sell() -> Sale:

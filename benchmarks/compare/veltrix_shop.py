@@ -13,6 +13,7 @@ from benchmarks.compare.shop import CLUSTER, LANGUAGES, ONE_MACHINE, SENDER, pos
 from veltrix.lab.browsers.browser import Browser, ErrorPage
 from veltrix.lab.browsers.pages import Result
 from veltrix.lab.browsers.visit import Visit, Visitor, VisitorSettings
+from veltrix.lab.cluster.local import ClusterError
 from veltrix.lab.cluster.plan import LOOPBACK
 from veltrix.lab.load.client import HttpClient, Target
 from veltrix.lab.load.event import LoadEvent, publish_event, read_ledger
@@ -111,7 +112,10 @@ def small_cluster(directory: Path, smtp_port: int) -> Iterator[VeltrixShop]:
         cluster = replace(new_cluster("small", home, has_engine_host=False), variables=_settings(smtp_port))
         stack.callback(cluster.remove)
         stack.callback(cluster.down)
-        cluster.up()
+        try:
+            cluster.up()
+        except ClusterError:  # a step has timed out on a busy machine; the second call continues from there
+            cluster.up()
         target = Target.of(cluster.plan.endpoints(Kind.REGISTRATION, "http")[0])
         pids = [process.pid for process in cluster.registry.find_all("*").values()]
         yield VeltrixShop(CLUSTER, target, pids, new_key(cluster))
