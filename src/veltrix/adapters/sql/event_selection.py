@@ -61,7 +61,8 @@ class EventSelection:
             conditions += (
                 f" AND {column} {comparison} {last_value} AND ({column} <> {last_value} OR id > {last_id})"
             )
-        order = f"ORDER BY {column} {direction}, id"
+        # A column that is named twice keeps SQLite from sorting by its index.
+        order = "ORDER BY id" if column == "id" else f"ORDER BY {column} {direction}, id"
         bounds = f"LIMIT {self._bind(limit)} OFFSET {self._bind(skip)}"
         ids = f"SELECT id FROM {self._table} WHERE {conditions} {order} {bounds}"
         return f"{select} WHERE e.id IN ({ids}) {order}"

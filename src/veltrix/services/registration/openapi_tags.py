@@ -55,7 +55,7 @@ _PATH_PARTS: Final = {
     "Ticket types, codes and questions": "/categories /access-codes /questions",
     "Drafts and previews": "/drafts /v1/preview /{event}/preview /{series}/reschedule-impact",
     "Files": "/answer-file /answer-files /answer-archive",
-    "Website": "/{series}/presentation",
+    "Website": "/{series}/presentation /{series}/branding",
     "Closures": "/closures /closure-impact",
     "Series": "/series /bookings /dates /other-dates /visits /card /withdraw",
     "Payments": "/payments /online-payments /online-payment-problems /unaccounted-payments"
