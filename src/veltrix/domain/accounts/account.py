@@ -213,7 +213,10 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
     keeps_donations: bool = False
     """Whether the retained part of a cancelled donation is charged as a donation, not as a fee."""
     others_reversed_minor: int = 0
-    """The sum of previous holders' payments that were reversed after the tickets had become valid."""
+    """The sum of previous holders' payments that were reversed after the tickets had become valid.
+
+    It includes chargebacks from before the tickets were split off, whose `Dispute` stays with the giver.
+    """
 
     @property
     def has_mixed_money(self) -> bool:

@@ -17,7 +17,7 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.accounts.account import Account, Buyer, Pot
+from veltrix.domain.accounts.account import Account, Buyer, Funds, Pot
 from veltrix.domain.commands import Transfer
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.facts import ADDRESS_CORRECTED, FORMER_HOLDER_CORRECTED, Fact, FactKind
@@ -222,7 +222,7 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
         former = FormerHolder(books.order, registration.holder, registration.person, registration.payload)
         after.former_holders = (*(registration.former_holders or ()), former)
         books.buyers[books.order] = _keep_order_with_buyer(
-            body, registration, after, books, registration.items, new_order
+            context, body, registration, after, books, registration.items, new_order
         )
         books.order = new_order
         settle(context.event, after, books)
@@ -340,6 +340,7 @@ def _received_ticket(ticket: Ticket, new_numbers: Mapping[int, int]) -> Ticket:
 
 
 def _keep_order_with_buyer(
+    context: Context,
     body: Transfer,
     before: Registration,
     after: Registration,
@@ -349,7 +350,8 @@ def _keep_order_with_buyer(
 ) -> Buyer:
     """Keep the existing order and open checkout with the previous holder, and return that `Buyer`.
 
-    The charges for the transferred `tickets` move to `new_order` only if they are unpaid and not invoiced.
+    The charges for the transferred `tickets` move to `new_order` only if they are unpaid, not invoiced and
+    not charged back.
     """
     if not body.invoiced and not is_invoiced(before, books.order):
         unpaid_numbers = {
@@ -357,10 +359,20 @@ def _keep_order_with_buyer(
             for claim, amount_minor in books.charges.items()
             if claim.pot is Pot.PRICE and books.paid_minor(claim) < amount_minor
         }
+        unpaid_numbers -= {part.ticket_number for part in _charged_back(context, books, tickets)}
         books.reassign(unpaid_numbers & {ticket.number for ticket in tickets}, new_order)
     if after.payment is not UNSET and (checkout := after.payment.opened) is not UNSET:
         after.payment = replace(after.payment, opened=replace(checkout, payer=checkout.payer or books.order))
     return Buyer(books.order, before.id, before.holder)
+
+
+def _charged_back(context: Context, books: Bookkeeper, tickets: Sequence[Ticket]) -> list[Funds]:
+    """Return the money that chargebacks took from these tickets' prices, which only its payer owes again."""
+    if not context.has(Fix.MONEY_STAYS_WITH_PAYER):
+        return []
+    numbers = {ticket.number for ticket in tickets}
+    parts = (part for dispute in books.disputes.values() for part in dispute.parts)
+    return [part for part in parts if part.pot is Pot.PRICE and part.ticket_number in numbers]
 
 
 def _split_money(
@@ -388,11 +400,12 @@ def _split_money(
         return
     books = bookkeeper_of(remaining)
     new_books = Bookkeeper(Account(order_of(received)))
-    buyer = _keep_order_with_buyer(body, before, remaining, books, tickets, new_books.order)
+    buyer = _keep_order_with_buyer(context, body, before, remaining, books, tickets, new_books.order)
     handover = books.hand_over(received.id, {ticket.number: ticket.price_minor for ticket in tickets}, buyer)
     new_books.take_over(handover, [ticket.number for ticket in received.items])
     new_books.test_payments = books.test_payments
-    new_books.others_reversed_minor = books.others_reversed_minor
+    charged_back_minor = sum(part.amount_minor for part in _charged_back(context, books, tickets))
+    new_books.others_reversed_minor = books.others_reversed_minor + charged_back_minor
     settle(context.event, remaining, books)
     settle(context.event, received, new_books)
 

@@ -38,6 +38,14 @@ async def pass_on(platform, link, number, name="Bob"):
     return accepted.json()["link"]
 
 
+async def read(platform, link):
+    return (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]
+
+
+async def pass_on_last_ticket(platform, link, name):
+    return await pass_on(platform, link, (await read(platform, link))["seats"][-1]["number"], name)
+
+
 async def test_only_the_holder_can_pass_a_seat_on_again():
     async with event_with_mail(**GALA) as harness:
         platform = harness.platform
@@ -184,3 +192,46 @@ async def test_a_cancelled_table_is_named_by_its_title():
         ada = await buy(event, TICKET, TABLE)
         sent = await mails_after(harness, event.cancel_as_attendee(ada, seat=2))
         assert "Table was cancelled" in sent["ada"]
+
+
+@pytest.mark.parametrize("tickets", [1, 2], ids=["the only ticket", "one of two"])
+@pytest.mark.parametrize("earlier", [[], ["Bob"], ["Bob", "Cy"]], ids=["first", "second", "third"])
+@in_simulated_time
+async def test_a_transfer_after_a_chargeback_does_not_bill_the_next_holder(tickets, earlier):
+    async with restorable_shop(passing_on=True) as shop:
+        platform, ada = shop.platform, await shop.buy("Ada", tickets=tickets)
+        link = ada.link
+        for name in earlier:
+            link = await pass_on_last_ticket(platform, link, name)
+        shop.double.dispute(ada.page)
+        shop.double.lose_dispute(ada.page)
+        await shop.settle()
+        for name in "Di", "Ed":
+            giver, link = link, await pass_on_last_ticket(platform, link, name)
+            await shop.settle()
+            for unbilled in {giver, link} - {ada.link}:
+                assert not re.search("to pay|Pay €", await fetch_page_text(platform, f"/r/{unbilled}"))
+            holder_id = (await read(platform, link))["id"]
+            balance = (await shop.get(f"/v1/registrations/{holder_id}"))["registration"]["payment"]
+            assert balance["due_minor"] == balance["previous_holders_due_minor"] == 2500
+            assert "€25 to pay" in await fetch_page_text(platform, f"/r/{ada.link}")
+
+
+async def test_only_a_giver_who_paid_is_told_that_the_payment_stays_theirs():
+    async with event_with_mail(**GALA) as harness:
+        platform = harness.platform
+        ada = await buy(EventClient(platform, harness.event), TICKET)
+        bob = await pass_on_last_ticket(platform, ada["link"], "Bob")
+        await settle()
+        sent = await mails_after(harness, pass_on_last_ticket(platform, bob, "Cy"))
+        assert "was passed on" in sent["bob"] and "payment" not in sent["bob"]
+        assert "expired" not in sent["bob"]
+        *_, mail = (mail for mail in harness.mailbox.sent.values() if mail.recipient == "ada@example.org")
+        assert "The payment stays yours" in mail_text(mail)
+
+
+async def test_the_button_of_a_tables_mail_counts_only_the_seats_that_the_buyer_kept():
+    async with event_with_mail(**GALA) as harness:
+        ada = await buy(EventClient(harness.platform, harness.event), TABLE)
+        sent = await mails_after(harness, pass_on(harness.platform, ada["link"], 2))
+        assert "Show 3 tickets" in sent["ada"]

@@ -95,6 +95,7 @@ _RECIPIENT_COUNTS: Final = {
     "remind": 1,
     "keep": 1,
     "keep_all": 1,
+    "return": 1,
     "return_all": 1,
     "paid_all": 1,
     "enough": 1,

@@ -138,6 +138,8 @@ class Variant(NamedTuple):
     """The local start time of the date that the recipient gave up for this one."""
     transferred: bool = False
     """Whether the recipient has transferred the tickets to somebody else, and sees only the order."""
+    has_own_money: bool = False
+    """Whether the recipient who transferred the tickets has paid or was charged anything."""
     ticket_count: int = 1
     amount_label: str = ""
     """The label of the mail's main amount, if there is one."""
@@ -414,6 +416,7 @@ class PreparedTemplate:
             "visit_back": variant.is_visit_returned,
             "with_others": variant.is_part_of_booking,
             "transferred": variant.transferred,
+            "has_own_money": variant.has_own_money,
             "may_take_other": spec.series is not None
             and not variant.is_attendee
             and variant.status in ACTIVE,

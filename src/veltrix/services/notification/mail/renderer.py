@@ -145,7 +145,7 @@ class Renderer:
         custom = self._custom_text(notice, variant, person.locale[:_LOCALE_MAX_CHARS], event)
         shows_tickets = not variant.is_multi_date_invoice and not variant.transferred
         tickets = _shown_tickets(data) if shows_tickets else []  # (index in the order, ticket) pairs
-        admission_count = len(registration.tickets())
+        admission_count = sum(not ticket.is_transferred for ticket in registration.tickets())
         lines = self._ticket_lines(tickets, data, kind)
         shows_money = kind.spec.layout.passes_tickets and not (
             is_attendee or variant.is_multi_date_invoice or asks_to_confirm

@@ -20,6 +20,8 @@ def with_transfers(variant: Variant, data: NoticeData) -> Variant:
             data.fact.is_about(ticket) and len(order.party_of(ticket)) > 1 for ticket in order.tickets()
         )
         return variant._replace(renews_group_code=is_in_group)
+    if variant.kind is NoticeKind.HANDED_OVER and giver is not None:
+        variant = variant._replace(has_own_money=_has_own_money(order, giver.order))
     is_about_money = variant.kind.spec.layout.ended is None
     if not is_about_money or variant.is_attendee or not (giver or _has_split(order)):
         return variant
@@ -34,6 +36,15 @@ def with_transfers(variant: Variant, data: NoticeData) -> Variant:
         paid_tickets=given if len(given) == 1 else order.places_and_kinds(tickets),
         is_cancelled_since=is_cancelled or (bool(tickets) and not any(ticket.active for ticket in tickets)),
     )
+
+
+def _has_own_money(registration: Registration, order: str) -> bool:
+    """Whether the order has a charge or a payment, unlike that of a holder who was given the tickets."""
+    account = registration.account
+    if not account:
+        return False
+    is_charged = any(charge.order == order for charge in account.charges)
+    return is_charged or any(payment.payer == order for payment in account.payments)
 
 
 def _has_split(order: Registration) -> bool:

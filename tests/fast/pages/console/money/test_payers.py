@@ -5,7 +5,7 @@ import re
 import pytest
 
 from tests.support.console.browsing import running_console, submit_without_confirming
-from tests.support.groups import GALA, GIFT, TICKET, act, buy
+from tests.support.groups import GALA, GIFT, TABLE, TICKET, act, buy
 from tests.support.platform import new_idempotency_key, order_body
 from tests.support.rescheduling import open_event_client
 
@@ -41,3 +41,15 @@ async def test_a_waiver_says_which_prices_it_lowers():
         assert "Gift €0 instead of €25" in dialog
         await owner.send({"action": "enough"}, path)
         assert (await event.read(ada))["payment"]["due_minor"] == 0
+
+
+async def test_the_refund_of_a_returned_table_is_announced_only_to_its_buyer():
+    async with running_console() as (platform, _, sign_in):
+        event, owner = await open_event_client(platform, GALA), await sign_in()
+        ada = await buy(event, TABLE)
+        await act(event, ada, "transfer", contact=order_body("Bob")["contact"], seat=2)
+        await act(event, ada, "cancel")
+        dialog = await submit_without_confirming(
+            owner, f"{event.console}/people/{ada['id']}", action="return"
+        )
+        assert "1 person gets an e-mail" in dialog
