@@ -111,9 +111,10 @@ async def listed_examples(platform: RemotePlatform, organizer: str) -> AsyncIter
     for name, path in LISTS.items():
         for item in await items(path):
             yield Example(organizer, {name: item["id"]})
-    for order in dict.fromkeys(row["order"] for row in await items("/v1/journal")):
+    journal = await items("/v1/journal?limit=500")
+    for order in dict.fromkeys(row["order"] for row in journal):
         yield Example(organizer, {"order": order})
-    for row in await items("/v1/journal?limit=500"):
+    for row in journal:
         for name in ("payment", "refund"):
             if row["entry"] and row["entry"]["kind"] == name and row["entry"][name]:
                 yield Example(organizer, {"ref": row["registration"], name: row["entry"][name]})
