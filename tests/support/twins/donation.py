@@ -318,12 +318,24 @@ MAY_DIFFER = (
         r"body\.(total|People\[\])",
     ),
     ExpectedChange("A provider's fee grows with the payment.", r".*[/-]payments\b.*", r".*\.fee_minor"),
+    ExpectedChange(
+        "A disputed payment is listed with its provider's fee, which grows with the payment.",
+        r".* /v1/events/\w+/online-payment-problems\b.*",
+        r"body\.items\[\]\.fee_minor",
+    ),
     ExpectedChange("Donors' orders have facts.", field=r"body\.(resume_cursor|after|Recent deliveries\[\])"),
     ExpectedChange(
         "A day with only donations has sales.",
         r".*/report.*",
         r"body\.([Dd]ays|Sales by day)\[\]",
         before=MISSING,
+    ),
+    ExpectedChange(
+        "The report has a column for sales even if only donations remain.",
+        r".* /console/events/\w+/reports\b.*",
+        r"body\.Sales by ticket\[\]",
+        before=MISSING,
+        today=lambda line: line in ("<th scope=col>", "Sales"),
     ),
     ExpectedChange(
         "A larger invoice needs an address.", r".*/invoices?[? ].*", r"body\.(needs_address|Invoice\[\])"
