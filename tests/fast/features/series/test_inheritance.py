@@ -192,6 +192,17 @@ async def test_the_texts_of_a_series_can_be_edited_when_every_date_has_its_own()
         assert all(date["by_hand"] for date in await fetch_dates(platform, series))
 
 
+async def test_a_date_with_only_its_own_title_still_shows_the_settings_of_its_series():
+    async with running_console() as (platform, _, sign_in):
+        series, (first, *others) = await webinars(platform)
+        await first.call("PATCH", categories=[TICKET | {"title": "Premiere"}])
+        for date in others:
+            await date.call("PATCH", title="Storage")
+        browser = await sign_in()
+        assert "Premiere" not in await browser.open(f"/console/events/{series}/tickets")
+        assert form_of(await browser.open(f"/console/events/{series}/settings/details"))["title"] == "Talks"
+
+
 async def test_an_edited_date_that_moved_with_its_series_is_not_marked_as_moved():
     async with running_console() as (platform, _, sign_in):
         series, (first, second, *_) = await webinars(platform)

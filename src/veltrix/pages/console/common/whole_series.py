@@ -42,6 +42,7 @@ SERIES_WIDE_PAGES: Final = (
 )
 """The event pages that can edit a whole series."""
 _EDITABLE_STATUSES: Final = ("draft", "open", "closed")
+_COMPARED_OCCURRENCES_MAX: Final = 6  # each comparison with the series reads all later occurrences
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,16 +110,8 @@ async def load_series(
         for occurrence in upcoming
         if occurrence.status in _EDITABLE_STATUSES and not occurrence.extra
     ]
-    # Prefer an occurrence whose start is to come, and then one that was not edited individually (`by_hand`).
-    # The edits of `source` do not count, because they are about to become the settings of the series.
-    model_occurrence = min(
-        editable,
-        key=lambda occurrence: (
-            bool(occurrence.undated) or occurrence.starts_at < now,
-            occurrence.by_hand and occurrence.event != source,
-        ),
-        default=None,
-    )
+    coming = [occurrence for occurrence in editable if not occurrence.undated and occurrence.starts_at >= now]
+    model_occurrence = await _choose_model(api, series_id, coming or editable, source)
     model = (
         None if model_occurrence is None else await api.read(EventOut, f"/v1/events/{model_occurrence.event}")
     )
@@ -126,6 +119,23 @@ async def load_series(
     is_updating = bool(updates) or are_being_created(series, upcoming)
     is_cancelling = any(update.what is What.CANCEL for update in updates)
     return WholeSeries(series, upcoming, model, now, is_updating, is_edited, is_cancelling)
+
+
+async def _choose_model(
+    api: MemberApi, series_id: str, candidates: Sequence[SeriesDateOut], source: str
+) -> SeriesDateOut | None:
+    """Prefer an occurrence without individual edits (`by_hand`), and then one that differs only in texts.
+
+    The edits of `source` do not count, because they are about to become the settings of the series.
+    """
+    for occurrence in candidates:
+        if not occurrence.by_hand or occurrence.event == source:
+            return occurrence
+    for occurrence in candidates[:_COMPARED_OCCURRENCES_MAX]:
+        edits = await api.read(LaterDates, f"/v1/series/{series_id}/changes", event=occurrence.event)
+        if set(edits.fields) <= set(SERIES_TEXTS):
+            return occurrence
+    return next(iter(candidates), None)
 
 
 def are_being_created(series: SeriesOut, dates: Sequence[SeriesDateOut]) -> bool:
