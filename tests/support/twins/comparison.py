@@ -42,6 +42,9 @@ class _Masks(Transcript):
         self._own_mask = own_mask
         self._texts: dict[str, str] = {}
 
+    def content(self, output: Output) -> Any:
+        return self.masked(output.content(self._own_mask))
+
     def masked(self, value: Any) -> Any:
         if not isinstance(value, str):
             return super().masked(value)
@@ -64,9 +67,7 @@ def differences(
         if one is None or other is None:
             yield Difference(label, "", "", *(side.media_type if side else MISSING for side in (one, other)))
         elif one != other and _without_tokens(one) != _without_tokens(other):
-            yield from _changes(
-                label, "", first_masks.masked(one.content()), second_masks.masked(other.content())
-            )
+            yield from _changes(label, "", first_masks.content(one), second_masks.content(other))
 
 
 def unexplained(found: Iterable[Difference], rows: Sequence[ExpectedChange]) -> list[Difference]:

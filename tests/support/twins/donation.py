@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Callable
 from dataclasses import replace
 from itertools import chain
 from typing import Any
@@ -133,8 +134,8 @@ class _DonatingGuests(_Guests):
 
 
 class _FilteredOutput(Output):
-    def content(self) -> dict[str, Any]:
-        content = super().content()
+    def content(self, mask: Callable[[str], str] = str) -> dict[str, Any]:
+        content = super().content(mask)
         if "sales-report-workbook" in self.label:
             # Some columns appear only if they are not zero, which a donation alone can cause.
             for row in chain.from_iterable(content["body"].values()):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import email
 import json
+from collections.abc import Callable
 from email.parser import BytesHeaderParser
 from typing import Any, NamedTuple
 
@@ -29,8 +30,9 @@ class Output(NamedTuple):
     media_type: str
     body: bytes
 
-    def content(self) -> dict[str, Any]:
-        return self.head | {"body": _content(self.media_type, self.body)}
+    def content(self, mask: Callable[[str], str] = str) -> dict[str, Any]:
+        """Parse the body. Headings that are equal under `mask` share one section."""
+        return self.head | {"body": _content(self.media_type, self.body, mask)}
 
 
 class Outputs(list[Output]):
@@ -59,7 +61,8 @@ class Outputs(list[Output]):
 class _Sections(Page):
     """Collects the texts, links and form values of a page under their headings."""
 
-    def __init__(self, text: str) -> None:
+    def __init__(self, text: str, mask: Callable[[str], str]) -> None:
+        self._mask = mask
         self._lines: list[str] = []
         self.sections = {"top": self._lines}
         super().__init__(text)
@@ -72,11 +75,11 @@ class _Sections(Page):
     def handle_data(self, data: str) -> None:
         if text := " ".join(data.split()):
             if self._open_tags[-1:] in (["h1"], ["h2"], ["h3"]):
-                self._lines = self.sections.setdefault(text, [])
+                self._lines = self.sections.setdefault(self._mask(text), [])
             self._lines.append(text)
 
 
-def _content(media_type: str, body: bytes) -> Any:
+def _content(media_type: str, body: bytes, mask: Callable[[str], str]) -> Any:
     if not body:
         return None
     if media_type == "application/x-ndjson":
@@ -84,10 +87,10 @@ def _content(media_type: str, body: bytes) -> Any:
     if media_type.endswith("json"):
         return json.loads(body)
     if media_type == MAIL:
-        return _mail(body)
+        return _mail(body, mask)
     match media_type:
         case "text/html":
-            return _Sections(body.decode()).sections
+            return _Sections(body.decode(), mask).sections
         case "text/event-stream":
             return [json.loads(line[5:]) for line in body.splitlines() if line.startswith(b"data:")]
         case "text/calendar" | "text/plain":
@@ -95,12 +98,12 @@ def _content(media_type: str, body: bytes) -> Any:
     return content_of(body)
 
 
-def _mail(content: bytes) -> dict[str, Any]:
+def _mail(content: bytes, mask: Callable[[str], str]) -> dict[str, Any]:
     message = email.message_from_bytes(content, policy=MAIL_POLICY)
     parts = [
         {
             "name": part.get_filename(),
-            "body": _content(part.get_content_type(), part.get_payload(decode=True)),
+            "body": _content(part.get_content_type(), part.get_payload(decode=True), mask),
         }
         for part in message.walk()
         if not part.is_multipart()

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from dataclasses import replace
+from unittest.mock import patch
 
 from tests.support.money_stories.player import Player, Setup
 from tests.support.money_stories.snapshot import Json
@@ -12,6 +15,7 @@ from tests.support.twins.comparison import MISSING
 from tests.support.twins.installation import Installation
 
 _TITLE, _SPEAKER = "Evening", "Our Host"
+_NEW_VENUE = "The old mill"
 _OWN = "Grace"
 """The word that the date adds to the series' title and speaker."""
 
@@ -28,6 +32,13 @@ class LikeItsSeries(Installation):
     """Saves the last date as it is, and follows its story with every kind of change to the series."""
 
     addition = ""
+
+    @asynccontextmanager
+    async def running(self) -> AsyncIterator[None]:
+        """Let mails list dates one by one, as they do under different titles, so that the lists compare."""
+        with patch("veltrix.formats.formatting.mail_cards._weekday_and_hours", lambda _: None):
+            async with super().running():
+                yield
 
     def adapted(self, setup: Setup) -> Setup:
         if setup.kind != "event":
@@ -61,7 +72,7 @@ class LikeItsSeries(Installation):
             for kind in source["categories"]
         ]
         for change in (
-            {"patch": {"description": "With music", "venue": "The old mill"}},
+            {"patch": {"description": "With music", "venue": _NEW_VENUE}},
             {"patch": {"categories": dearer, "reminders": [3]}},
             {"reschedule": {"starts_at": f"{source['starts_at'][:10]}T20:00", "time_zone": "Europe/Lisbon"}},
         ):
@@ -81,9 +92,12 @@ class WithOwnContent(LikeItsSeries):
 
 
 def without_own_content(text: str) -> str:
+    """Remove the date's own word. A mail about several dates lists each distinct title once."""
+    text = text.replace(f"{_TITLE}, {_TITLE} {_OWN}", _TITLE)
     return re.sub(rf"(\s|%20|\+|-){_OWN}", "", text, flags=re.IGNORECASE)
 
 
+_MAIL = r".*: mail to .*"
 MAY_DIFFER = (
     ExpectedChange(
         "These logs name the changed field.",
@@ -107,6 +121,16 @@ MAY_DIFFER = (
         before=MISSING,
     ),
     ExpectedChange(
+        "The console marks the date's own speakers, and offers to follow the series again.",
+        r"end: GET /console/events/evt_\d+/settings/cards #\d+",
+        r"body\.speakers\[\]",
+        MISSING,
+        re.compile(
+            r"edited|<form method=post action=\S+/settings/cards>|<input type=hidden name=(csrf|section) \S+>"
+            r"|<button name=action value=inherit>|Follow the series again"
+        ).fullmatch,
+    ),
+    ExpectedChange(
         "Public lists of dates add the date's own title, which the mask shortens to that of the series.",
         today=_TITLE,
         before=MISSING,
@@ -117,9 +141,36 @@ MAY_DIFFER = (
         today=lambda text: text.startswith(_TITLE),
     ),
     ExpectedChange(
-        "A page is compared heading by heading, so two dates' parts are one only under the same title.",
-        r"end: GET /console/people/person/data\?.*",
-        rf"body\.{_TITLE}\[\]",
+        "The choice of several dates names a date's own title before its prices.",
+        r"end: GET /series/[^/]+/[^/]+/dates\?.*",
+        r"body\.Dates\[\]",
+        inserted=f"{_TITLE} · ",
     ),
     ExpectedChange("That title follows a separator.", field=r"body\.Next dates\[\]", inserted=" ·"),
+    ExpectedChange(
+        "The page of a course lists its dates once their titles differ.",
+        r"end: GET /series/[^/]+/[^/]+ #\d+",
+        rf"body\.{_TITLE}\[\]",
+        MISSING,
+        re.compile(rf"\w{{3}} \d+ \w{{3}}, \d\d:\d\d · {_NEW_VENUE}( ·)?").fullmatch,
+    ),
+    ExpectedChange(
+        "A mail's text names each date's title once the titles differ.",
+        _MAIL,
+        r"body\.parts\[\]\.body\[\]",
+        before=lambda line: line.startswith("- "),
+        inserted=f" · {_TITLE}",
+    ),
+    ExpectedChange(
+        "A mail's HTML names that title before the date's seats and add-ons.",
+        _MAIL,
+        r"body\.parts\[\]\.body\..+",
+        inserted=f"{_TITLE} · ",
+    ),
+    ExpectedChange(
+        "Without seats and add-ons, that title needs an element of its own.",
+        _MAIL,
+        before=MISSING,
+        today="<span style=color:#5d5f70>",
+    ),
 )

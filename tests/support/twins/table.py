@@ -63,7 +63,7 @@ TWINS = {
     ),
     "own-content": Twin(
         own_content.WithOwnContent,
-        (2041, 2042, 2043),
+        (2041, 2042, 2043, 840880280, 840880279, 808065388, 489852888, 840880278),
         own_content.MAY_DIFFER,
         own_content.LikeItsSeries,
         own_content.without_own_content,

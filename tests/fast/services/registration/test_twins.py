@@ -89,6 +89,14 @@ def test_only_ids_and_timestamps_are_ignored(first, second, fields):
     assert {difference.field for difference in differences(response(first), response(second))} == fields
 
 
+def test_sections_whose_headings_are_equal_under_the_mask_are_both_compared():
+    page, mask = "<h2>Evening</h2><p>{}<h2>Evening{}</h2><p>Paid", TWINS["own-content"].mask
+    first = response(page.format("19 %", ""))
+    assert not list(differences(first, response(page.format("19 %", " Grace")), mask))
+    found = differences(first, response(page.format("7 %", " Grace")), mask)
+    assert [(difference.before, difference.today) for difference in found] == [("19 %", "7 %")]
+
+
 def test_output_of_only_one_installation_is_a_difference():
     assert [difference.today for difference in differences(response({}), [])] == [MISSING]
     assert [difference.before for difference in differences([], response({}))] == [MISSING]
