@@ -149,7 +149,7 @@ MAY_DIFFER = (
     ExpectedChange("That title follows a separator.", field=r"body\.Next dates\[\]", inserted=" ·"),
     ExpectedChange(
         "The page of a course lists its dates once their titles differ.",
-        r"end: GET /series/[^/]+/[^/]+ #\d+",
+        r"end: GET /(series/[^/]+/[^/]+|e/[^/]+/srs_[^/]+) #\d+",
         rf"body\.{_TITLE}\[\]",
         MISSING,
         re.compile(rf"\w{{3}} \d+ \w{{3}}, \d\d:\d\d · {_NEW_VENUE}( ·)?").fullmatch,
