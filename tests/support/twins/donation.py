@@ -7,6 +7,7 @@ half a donation, which is the smallest part that refund terms keep, so the ticke
 
 from __future__ import annotations
 
+import email.policy
 import json
 import re
 from collections.abc import Callable
@@ -33,8 +34,9 @@ from tests.support.money_stories.world import Person
 from tests.support.released.stored import ExpectedChange
 from tests.support.twins.comparison import MISSING
 from tests.support.twins.installation import Installation
-from tests.support.twins.outputs import MAIL, Output, Outputs
+from tests.support.twins.outputs import MAIL, Output, Outputs, subject_of
 from veltrix.formats.texts import texts
+from veltrix.ports.notification.channel import Mail
 
 _STEPS = (
     *(ticket_steps.order, ticket_steps.add_meal, ticket_steps.add_ticket, ticket_steps.rebook),
@@ -63,6 +65,9 @@ _AMOUNT = re.compile(r"[€−-]+[\d,.]*\d\.\d\d|[−-]?(€|EUR)[\d,.]*\d|\b\d+
 _IN_A_LIST = re.compile(r"\b(1\s×\s)?gift[,;· ]+(?=\d+\s×|std|kid|vip|family)")
 _FRAME = re.compile(r"AMOUNT\(0\)|<(td|path) .*")
 """What remains of a removed line in a mail, and the drawings of ticket codes."""
+_SUMMARY_ENTRY = re.compile(r"\d (more tickets?|tickets? fewer)")
+_ENTRY_WITHOUT_TICKETS = re.compile(r"(?m)^(?:.*\n|<p .*>)0 more tickets · (−?€[\d,]+\.\d\d).*\n")
+"""An event in a daily summary, as text or as HTML, whose sales have changed although its tickets have not."""
 _TICKET_NUMBER = re.compile(
     r"(seat[=-]|add=|(?:seat|add|s\d+\.key) value=|ticket[s/-]+|(?:with|spot|came)\."
     r"|/cancel|UID:\w+-)\d+"
@@ -154,6 +159,24 @@ class _FilteredOutputs(Outputs):
         if not (is_for_donor or self.hidden.search(output.label)) or _SUBJECT in output.label:
             super().append(_FilteredOutput(_masked(output.label), *output[1:]))
 
+    def hide(self, pattern: str) -> None:
+        self.hidden = re.compile(f"{self.hidden.pattern}|{pattern}", re.IGNORECASE)
+
+    def add_mail(self, mail: Mail) -> None:
+        """Leave out a daily summary's events in which only donations changed, and a summary of only those."""
+        if subject_of(mail).startswith("Daily summary"):
+            summary = email.message_from_bytes(mail.content, policy=email.policy.default)
+            text, page = summary.get_body(("plain",)), summary.get_body(("html",))
+            complete_text = text.get_content()
+            for part in (text, page):
+                content = _ENTRY_WITHOUT_TICKETS.sub(_unless_donations, part.get_content())
+                part.set_content(content, subtype=part.get_content_subtype())
+            if _SUMMARY_ENTRY.search(complete_text) and not _SUMMARY_ENTRY.search(text.get_content()):
+                self.hide(mail.notice)
+                return
+            mail = replace(mail, content=summary.as_bytes())
+        super().add_mail(mail)
+
     async def add_response(self, response: httpx.Response) -> None:
         """At the end, also hide the lines from the crawler, so that it follows the same links."""
         body, media_type = await response.aread(), response.headers.get("content-type", "")
@@ -167,6 +190,10 @@ class _FilteredOutputs(Outputs):
         await super().add_response(response)
         if self.stage != "end":
             response._content = body
+
+
+def _unless_donations(entry: re.Match[str]) -> str:
+    return "" if _remainder(entry[1]) == "AMOUNT(0)" else entry[0]
 
 
 def _without_elements(page: bytes, hidden: re.Pattern[str]) -> bytes:
@@ -279,8 +306,8 @@ class WithDonations(WithoutDonations):
         donors = {"donor@example.org": gift, _INVITED: gift | {"invitation": invitation}}
         if not invitation:
             path, donors = "/v1/bookings", {"donor@example.org": {"dates": [gift | {"event": event}]}}
-        for email, options in donors.items():
-            body = {"contact": {"name": "Donor", "email": email}, "payment": "at_door"} | options
+        for address, options in donors.items():
+            body = {"contact": {"name": "Donor", "email": address}, "payment": "at_door"} | options
             key = f"donor-{len(orders):032}"
             response = await self._client.post(path, json=body, headers={"idempotency-key": key})
             assert response.is_success, response.text
@@ -288,7 +315,7 @@ class WithDonations(WithoutDonations):
             await self.remote.api(self.organizer, "POST", f"/v1/registrations/{order}/payments", payment)
             orders.append(order.removeprefix("reg_"))
         del self.outputs[recorded:]
-        self.outputs.hidden = re.compile("|".join([_DONATION.pattern, *orders]), re.IGNORECASE)
+        self.outputs.hide("|".join(orders))
 
 
 MAY_DIFFER = (

@@ -31,7 +31,7 @@ class Twin:
 TWINS = {
     "donation": Twin(
         donation.WithDonations,
-        (81005, 403008, 81002, 81003, 152201, 152207, 403018, 81014, 81013, 840880276, 840880281),
+        (81005, 403008, 81002, 81003, 152201, 152207, 403018, 81014, 81013, 840880276, 840880281, 819013296),
         donation.MAY_DIFFER,
         donation.WithoutDonations,
     ),
