@@ -152,7 +152,7 @@ MAY_DIFFER = (
         r"end: GET /(series/[^/]+/[^/]+|e/[^/]+/srs_[^/]+) #\d+",
         rf"body\.{_TITLE}\[\]",
         MISSING,
-        re.compile(rf"\w{{3}} \d+ \w{{3}}, \d\d:\d\d · {_NEW_VENUE}( ·)?").fullmatch,
+        re.compile(rf"\w{{3}} \d+ \w{{3}}, \d\d:\d\d( to \d\d:\d\d)? · {_NEW_VENUE}( ·)?").fullmatch,
     ),
     ExpectedChange(
         "A mail's text names each date's title once the titles differ.",
