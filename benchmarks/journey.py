@@ -77,7 +77,7 @@ async def measure(
     """Measure several rounds after a warm-up, then a rush of `crowd` simultaneous browsers."""
     assert can_measure(), "this system does not tell the CPU time of other processes"
     pages = await _pages(veltrix, listed)
-    goals = {_TICKET: 40, _SOLD_OUT: 15, _TOO_LATE: 15} | dict.fromkeys(pages, 5)
+    goals = {_SOLD_OUT: 15, _TOO_LATE: 15} | dict.fromkeys(pages, 5)
     journey = Journey(goals)
     await _round(Journey(goals), veltrix, min(visitors, _WARMING), pages)
     with machine.core() as bare:
