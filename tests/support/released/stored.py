@@ -294,6 +294,16 @@ NEW_IN_TEMPLATES = ExpectedChange(
 )
 CORRECTED = [
     NEW_IN_TEMPLATES,
+    *(
+        ExpectedChange(
+            "The preview counted a person with several orders once for each order.",
+            r"/v1/events/\w+/postpone-impact",
+            "people|calendars",
+            before,
+            today,
+        )
+        for before, today in ((18, 16), (14, 12), (7, 1), (6, 4))  # 1.2.0
+    ),
     ExpectedChange(
         "Every date of a series lists the helpers' links that work for it.",
         r"/v1/events/\w+/doors",
