@@ -276,7 +276,9 @@ class WithoutDonations(Installation):
         """Invite somebody, let the donors come, and write to everybody who attends."""
         # Without a guest who has paid, the donors would replace the pages' empty states.
         sold = [
-            order.event for order in player.snapshot.registrations if order.tickets and order.amount("paid")
+            order.event
+            for order in player.snapshot.registrations
+            if order.tickets and order.amount("paid") % _HALF_DONATION_MINOR
         ]
         event = (sold or player.events)[0].id
         path = f"/v1/events/{event}"
