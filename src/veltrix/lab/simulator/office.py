@@ -20,6 +20,7 @@ class Office:
         self._headers = headers
         self._recent = recent
         self._numbers = count(1)
+        self._failed_orders: list[tuple[str, Any, dict[str, str]]] = []
 
     async def visit(self, random: LightRandom) -> None:
         """Admit a waiting order or a new guest, or give out a returned seat while the sale is closed."""
@@ -47,9 +48,17 @@ class Office:
             await self._post(random, f"{event_path}/registrations", guest | {"while_closed": True})
             await self._post(random, f"{event_path}/open", None)
 
+    async def retry_failed_orders(self, random: LightRandom) -> None:
+        """Repeat the orders that got a refusal or no answer, once everything is healthy."""
+        for request in self._failed_orders:
+            await ask_until_answered(self._cluster, random, "organizer", "POST", *request)
+
     async def _post(self, random: LightRandom, path: str, body: Any) -> Any:
         headers = self._headers | {
             "prefer": "wait=3",
             "idempotency-key": f"office-{next(self._numbers):025d}",
         }
-        return await ask_until_answered(self._cluster, random, "organizer", "POST", path, body, headers)
+        answer = await ask_until_answered(self._cluster, random, "organizer", "POST", path, body, headers)
+        if answer is None and path.endswith("/registrations"):
+            self._failed_orders.append((path, body, headers))
+        return answer

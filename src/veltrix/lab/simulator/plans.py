@@ -196,6 +196,11 @@ class PlannedWorkload(Workload):
         for client in clients:
             await client
 
+    async def retry_undecided(self) -> None:
+        await super().retry_undecided()
+        if self.office is not None:
+            await self.office.retry_failed_orders(self.random)
+
     def _spec(self, number: int) -> dict[str, Any]:
         spec = super()._spec(number)
         if self.attendees is None:

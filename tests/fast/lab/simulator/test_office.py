@@ -26,8 +26,11 @@ def test_invariants_hold_while_the_organizer_overtakes(monkeypatch, full: bool):
         return check_seats(facts, continued, counts, commands)
 
     monkeypatch.setattr(checks, "check_seats", check_and_count)
-    for seed in islice(seeds_with(["office"], FIRST_OFFICE_SEED), 30 if full else 6):
+    for runs, seed in enumerate(islice(seeds_with(["office"], FIRST_OFFICE_SEED), 60), 1):
         assert run(seed, seconds=10.0).complaints == [], f"veltrix simulate replay {seed} --seconds 10"
+        # Many runs have no waitlist to overtake, so further runs follow until both kinds have occurred.
+        if runs >= (30 if full else 6) and admissions[Approve] and admissions[Register]:
+            break
     assert min(admissions[Approve], admissions[Register]) > 0
     assert any("a newcomer gets seats" in complaint for complaint in complaints_without_choice)
 
