@@ -44,7 +44,7 @@ from veltrix.domain.money.early_end import end_early
 from veltrix.domain.money.fees import apply_return
 from veltrix.domain.money.orders import refund_recipient
 from veltrix.domain.money.repricing import reprice_ticket, share_quantity_discount
-from veltrix.domain.money.returns import ReturnedBy, judge_return
+from veltrix.domain.money.returns import ReturnedBy, donations_of_others, judge_return
 from veltrix.domain.orders.registration import SEATED, PaymentState, Registration, RegistrationStatus, Ticket
 from veltrix.domain.passes import apply_withdrawal
 from veltrix.domain.rules.admission import ticket_code_at
@@ -328,16 +328,24 @@ def _statement(registrations: Iterable[tuple[Event, Registration]], belongs: _Se
     return statement
 
 
-def _add_registration(
-    statement: Statement, event: Event, registration: Registration, belongs: _Selection | None
-) -> None:
-    """Add one registration's charges, payments, refunds and disputes to the statement."""
+def _with_promised_refunds(event: Event, registration: Registration) -> tuple[Registration, Account]:
+    """Return the registration and its account, in which promised refunds are owed.
+
+    Older releases did not store promised refunds. Settling a copy moves them from undecided to owed.
+    """
     account = account_of(event.spec, registration)
-    # Older releases did not store promised refunds. Settling a copy moves them from undecided to owed.
     is_undecided_by_old_rules = registration.account is UNSET and account.funds_minor(Pot.UNDECIDED)
     if is_undecided_by_old_rules and unrecorded_promises(event.spec, registration):
         registration = _settled_copy(event, registration)
         account = account_of(event.spec, registration)
+    return registration, account
+
+
+def _add_registration(
+    statement: Statement, event: Event, registration: Registration, belongs: _Selection | None
+) -> None:
+    """Add one registration's charges, payments, refunds and disputes to the statement."""
+    registration, account = _with_promised_refunds(event, registration)
     lines = {
         payment.id: PaymentLine(
             registration.id,
@@ -348,11 +356,14 @@ def _add_registration(
         for payment in account.payments
     }
 
+    donations = donations_of_others(registration) if registration.is_passed_on else set()
+
     def is_included(funds: Funds, pot: Pot) -> bool:
         if belongs is None:
             return True
-        if pot is Pot.FEE:  # a fee is shown to the person who was charged, whoever paid it
-            return belongs(account, pot, funds.order, funds.order, funds.order)
+        # A fee, or a previous holder's donation, is shown to the person who was charged, whoever paid it.
+        if pot is Pot.FEE or (pot is Pot.PRICE and funds.ticket_number in donations):
+            return belongs(account, Pot.FEE, funds.order, funds.order, funds.order)
         payment = lines[funds.payment].payment
         return belongs(
             account, pot, funds.order, payment.payer, refund_recipient(registration, account, payment)
@@ -360,7 +371,8 @@ def _add_registration(
 
     charged, paid = _ZERO_BY_POT.copy(), _ZERO_BY_POT.copy()
     for charge in account.charges:
-        if belongs is None or belongs(account, charge.pot, charge.order, charge.order, charge.order):
+        pot = Pot.FEE if charge.pot is Pot.PRICE and charge.ticket_number in donations else charge.pot
+        if belongs is None or belongs(account, pot, charge.order, charge.order, charge.order):
             charged[charge.pot] += charge.amount_minor
             statement.kept_donation_minor += _kept_donation_minor(registration, charge)
     for funds in account.funds:

@@ -108,6 +108,24 @@ async def test_a_donor_who_passes_on_the_last_ticket_is_only_a_donor(ticket):
             assert list(await mails_after(harness, message)) == [name]
 
 
+async def test_the_new_contact_of_a_table_does_not_see_the_givers_donation():
+    async with event_with_mail(**GALA) as harness:
+        platform, event = harness.platform, EventClient(harness.platform, harness.event)
+        ada = await buy(event, TABLE, GIFT)
+        await pass_on(platform, ada["link"], 2, "Cy")
+        path = f"/v1/registrations/{ada['link']}/transfer"
+        assert (await post(platform, path, contact=order_body("Bob")["contact"])).is_success
+        await settle()
+        mail = [mail for mail in harness.mailbox.sent.values() if mail.recipient == "bob@example.org"][-1]
+        bob = re.search(r"/r/(r1\w+)", mail_text(mail))[1]
+        assert (await read(platform, bob))["payment"]["total_minor"] == 10_000
+        page = await fetch_page_text(platform, f"/r/{bob}") + await fetch_page_text(
+            platform, f"/r/{bob}/details"
+        )
+        assert not re.search("gift|donation|€1?25", page + mail_text(mail), re.IGNORECASE)
+        assert (await event.read(ada))["payment"]["total_minor"] > 10_000
+
+
 @in_simulated_time
 async def test_after_a_chargeback_only_the_payer_is_asked_to_pay():
     prices = {"std": 2500, "meal": 1500}
