@@ -12,6 +12,7 @@ import json
 import re
 from collections.abc import Callable
 from dataclasses import replace
+from functools import wraps
 from itertools import chain
 from typing import Any
 
@@ -26,8 +27,8 @@ from tests.support.money_stories import (
     ticket_steps,
     venue_steps,
 )
-from tests.support.money_stories.player import Player, Setup
-from tests.support.money_stories.snapshot import Json
+from tests.support.money_stories.player import Actor, Player, Setup
+from tests.support.money_stories.snapshot import Json, Registration
 from tests.support.money_stories.steps import Action, Chooser
 from tests.support.money_stories.transport import Response, Transport
 from tests.support.money_stories.world import Person
@@ -105,6 +106,37 @@ async def transfer(player: Player, choose: Chooser):
     # Lists show people in the order of their first item, which may be the donation.
     ticket = None if kind == "all tickets" else choose(order.tickets[1:], lambda ticket: ticket["category"])
     return await ticket_steps.pass_on(player, choose, actor, kind, ticket)
+
+
+def _only_for(is_eligible: Callable[[Registration], bool], action: Action) -> Action:
+    """Return the step, restricted to eligible orders."""
+
+    @wraps(action)
+    async def restricted(player: Player, choose: Chooser):
+        def choose_eligible(options, *label):
+            return choose(
+                (o for o in options if not isinstance(o, Actor) or is_eligible(o.registration)), *label
+            )
+
+        choose_eligible.one_in = choose.one_in
+        return await action(player, choose_eligible)
+
+    return restricted
+
+
+def _has_only(source: str) -> Callable[[Registration], bool]:
+    return lambda order: all(
+        line["source"] == source for line in order.data.get("payment", {}).get("money", ())
+    )
+
+
+_RESTRICTED_STEPS = {
+    # A donation stays at a cancelled date, and turns that order into a donor's.
+    ticket_steps.rebook: _only_for(lambda order: not order.event.cancelled, ticket_steps.rebook),
+    # A donation enlarges one payment, and so changes how a refund is divided between payment methods.
+    gala_steps.pay_in_full: _only_for(_has_only("at_door"), gala_steps.pay_in_full),
+    money_steps.pay_online: _only_for(_has_only("provider"), money_steps.pay_online),
+}
 
 
 class _Guests(Player):
@@ -263,7 +295,7 @@ class WithoutDonations(Installation):
             return cancel
         if action is ticket_steps.transfer:
             return transfer
-        return action if action in _STEPS else None
+        return _RESTRICTED_STEPS.get(action, action) if action in _STEPS else None
 
     async def after_story(self, player: Player) -> None:
         for actor in player.holder_actors():
