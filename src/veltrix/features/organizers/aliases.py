@@ -65,7 +65,7 @@ class AliasChoice:
 
 
 def accept_aliases(brandings: BrandingStore, operation: Operation) -> Operation:
-    """Wrap the handler of an organizer's public page, so that an alias in the path becomes the stored name."""
+    """Wrap the handler of a public page, so that an alias in the path becomes the stored name."""
     if not operation.path.startswith(("/e/", "/series/", "/embed/{organizer}", "/follow/{organizer}")):
         return operation
     # The route `/e/{event}` also lists an organizer's events.

@@ -150,7 +150,7 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
 
 
 async def _end_form(visitor: Visitor, queries: Queries, order: Order, fields: Fields) -> _Form:
-    """Prepare the choice of the first day that a ticket loses, and suggest the one after the last held day."""
+    """Offer the first day that a ticket loses, and suggest the day after the last held one."""
     view = await queries.event(order.event.id)
     stored = await queries.registration(order.registration.id)
     if view is None or stored is None:

@@ -87,8 +87,11 @@ async function keep() {
   await navigator.serviceWorker.ready;
   const files = document.querySelectorAll("link[rel=stylesheet], script[src], img");
   await cache.addAll(new Set([...files].map((file) => file.href ?? file.src)));
-  await cache.delete(wanted, { ignoreSearch: true }); // in another language
   await cache.put(wanted, copy);
+  // Copies in other languages go last, so that leaving the page at any moment leaves a copy.
+  for (const request of await cache.keys(wanted, { ignoreSearch: true })) {
+    if (request.url !== new URL(wanted, location).href) await cache.delete(request);
+  }
   const line = document.getElementById("kept");
   const isFarOff = Number(page.dataset.keepUntil) - Date.now() > SAFARI_KEEPS_MS;
   if (line) line.hidden = isFarOff && navigator.vendor.startsWith("Apple");
