@@ -198,11 +198,11 @@ tools: $(DEV)
 ##@ Measure
 .PHONY: bench compare rehearse rush bench-cluster bench-hosts bench-notify bench-simulate
 
-README_FIGURES := journey onsale paid --rounds 2 --typing 10 --buyers 400
-bench: $(DEV) ## measure the README's figures, within ten minutes (ALL=1: every benchmark, in up to two hours)
+PUBLISHED_FIGURES := journey onsale paid --rounds 2 --typing 10 --buyers 400
+bench: $(DEV) ## measure the figures of benchmarks.md, within ten minutes (ALL=1: every benchmark, in up to two hours)
 	@VELTRIX_REQUIRE_ENGINES= $(INSTALL) nginx
 	@$(BIN)/veltrix demo
-	@$(BIN)/python -m benchmarks $(if $(ALL),,$(README_FIGURES))
+	@$(BIN)/python -m benchmarks $(if $(ALL),,$(PUBLISHED_FIGURES))
 
 compare: $(DEV) ## measure Veltrix beside pretix and draw the README's chart, within 30 minutes (QUICK=1: only checks that it works)
 	@VELTRIX_REQUIRE_ENGINES=1 $(INSTALL) postgres etcd kafka-archive nginx redis pretix
