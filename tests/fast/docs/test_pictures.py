@@ -25,7 +25,8 @@ def shown_pictures():
 
 def test_each_picture_has_a_scene_and_each_scene_is_shown():
     """A picture without a scene could not be taken again when its page changes."""
-    taken = {FOLDER / f"{name}.webp" for name in SCENES} | {FOLDER / "cluster.svg"}  # make cluster-picture
+    charts = {FOLDER / "cluster.svg", FOLDER / "compare.svg"}  # make cluster-picture, make compare
+    taken = {FOLDER / f"{name}.webp" for name in SCENES} | charts
     assert {file for file, _ in shown_pictures()} == taken
     assert set(FOLDER.iterdir()) == taken
 
