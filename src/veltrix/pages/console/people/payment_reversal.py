@@ -14,7 +14,7 @@ from typing import Final
 from veltrix.features.payments.booking_operations import DatesTogetherOut
 from veltrix.formats.formatting.formats import format_amount_input
 from veltrix.formats.formatting.number_parsing import parse_amount
-from veltrix.foundation.schemas.registration_responses import BalanceOut, MoneyOut, RegistrationView
+from veltrix.foundation.schemas.registration_responses import BalanceOut, RegistrationView
 from veltrix.pages.console.common.pages import Fields, Visitor
 from veltrix.pages.console.people.order import Order, api_path
 
@@ -41,12 +41,6 @@ async def plan_reversal(visitor: Visitor, order: Order, fields: Fields) -> Field
         return fields | {"route": ""}
     total_text = format_amount_input(total_minor, balance.currency, visitor.language)
     return fields | {"route": _BOOKING_ROUTE, "amount": total_text}
-
-
-def previous_holders_payment(order: Order, fields: Fields) -> MoneyOut | None:
-    """Return the payment to reverse if a previous holder made it, who is then asked to pay again."""
-    payments = (order.payment and order.payment.money) or []
-    return next((each for each in payments if each.of_giver and each.id == fields.get("mistake")), None)
 
 
 async def reversal_amounts(

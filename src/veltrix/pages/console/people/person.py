@@ -50,9 +50,9 @@ from veltrix.pages.console.people.edit_form import (
 )
 from veltrix.pages.console.people.order import Order, api_path, read_order
 from veltrix.pages.console.people.overtaking import ask_for_waiting_order
+from veltrix.pages.console.people.payers import affected_payments, payer_names
 from veltrix.pages.console.people.payment_reversal import (
     plan_reversal,
-    previous_holders_payment,
     reverse_payment,
 )
 from veltrix.pages.console.people.person_dialogs import DIALOGS, holder_address, note_fields, person_dialog
@@ -219,17 +219,18 @@ async def _confirmation(
     recipient_count = _RECIPIENT_COUNTS.get(action, _count_holders(order, fields.get("seat", "")))
     if action == "admit":
         return await ask_for_waiting_order(visitor, queries, order, fields, name, recipient_count)
-    other_payers = _previous_holder_names(order) if action in ("return", "return_all") else ""
-    if action == "take_back" and (payment := previous_holders_payment(order, fields)):
-        other_payers = (payment.paid_by and payment.paid_by.name) or visitor.text["people"]["erased"]
-        recipient_count += order.registration.status == "held"  # the holder's reservation is at stake
+    if payments := affected_payments(order, fields, amount if isinstance(amount, int) else 0):
+        payers = payer_names(order, payments, visitor.text["people"]["erased"])
+        name, recipient_count = ", ".join(payers), len(payers)
+        if action == "take_back" and payments[0].of_giver:
+            recipient_count += order.registration.status == "held"  # the holder's reservation is at stake
     return ask_confirmation(
         visitor,
         order.event,
         fields,
         confirmation_name,
         recipient_count,
-        who=other_payers or name,
+        who=name,
         money=money,
         choice=choice,
         note=note,
@@ -298,13 +299,6 @@ async def _erasure_confirmation(
         note = f"{note} {visitor.text['draw']['removal_published']}".strip()
     name = "erase_owed" if money else "erase_person"
     return ask_confirmation(visitor, order.event, fields, name, 0, who=person.name, money=money, note=note)
-
-
-def _previous_holder_names(order: Order) -> str:
-    """Name the previous holders who get the refund, if the present holder has paid nothing."""
-    payments = (order.payment and order.payment.money) or []
-    names = [payment.paid_by.name or "" for payment in payments if payment.of_giver and payment.paid_by]
-    return ", ".join(dict.fromkeys(names)) if len(names) == len(payments) else ""
 
 
 async def _is_removal_published(order: Order, queries: Queries) -> bool:
