@@ -126,7 +126,7 @@ def _valid_items(event: Event, registration: Registration) -> list[Ticket]:
     """Return the items that are sold or reserved. Of a cancelled event, donations and used tickets stay."""
     if registration.status not in SEATED:
         return []
-    items = [item for item in registration.items if item.has_place]
+    items = [item for item in registration.items if item.has_place or item.is_left_donation]
     if event.status is not EventStatus.CANCELLED:
         return items
     used_parties = {item.party for item in items if item.checked_in_ms is not None}

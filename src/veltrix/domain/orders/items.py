@@ -180,6 +180,11 @@ class Ticket(Struct):
         return not self.active and self.ended_before_transfer is True
 
     @property
+    def is_left_donation(self) -> bool:
+        """Whether this is a fully paid donation, which stays given although its order was transferred."""
+        return bool(self.donation and self.is_of_former_holder and self.kept_minor == self.price_minor)
+
+    @property
     def fee_minor(self) -> int:
         return (self.kept_minor or 0) + (self.downgrade_fee_minor or 0)
 

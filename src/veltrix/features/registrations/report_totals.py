@@ -250,6 +250,8 @@ def _ticket_state(registration: Registration, ticket: Ticket) -> int | None:
     """Return the state of a ticket or add-on; None if it does not count, because it expired, was refused,
     left the waitlist, or was transferred, rebooked or replaced."""
     status = registration.status
+    if status in SEATED and ticket.is_left_donation:
+        return _SEATED
     if status in SEATED and ticket.active:
         # An add-on can be on a waitlist although its registration has seats.
         return _SEATED if ticket.has_place else _WAITING

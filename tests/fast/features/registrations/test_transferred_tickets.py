@@ -126,6 +126,20 @@ async def test_the_new_contact_of_a_table_does_not_see_the_givers_donation():
         assert (await event.read(ada))["payment"]["total_minor"] > 10_000
 
 
+@pytest.mark.parametrize("is_paid", [True, False], ids=["paid", "unpaid"])
+async def test_a_paid_donation_still_counts_as_sold_when_the_table_is_passed_on(is_paid):
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        ada = await (buy(event, TABLE, GIFT) if is_paid else event.order("Ada", [TABLE, GIFT]))
+        await pass_on(harness.platform, ada["link"], 2, "Cy")
+        await act(event, ada, "transfer", contact=order_body("Bob")["contact"])
+        await settle()
+        products = (await event.call("GET", "/report"))["products"]
+        (gift,) = (product for product in products if product["category"] == "gift")
+        counts = gift["figures"]["extras"], gift["cancelled"], gift["figures"]["sales_minor"]
+        assert counts == ((1, 0, 2500) if is_paid else (0, 1, 0))
+
+
 @in_simulated_time
 async def test_after_a_chargeback_only_the_payer_is_asked_to_pay():
     prices = {"std": 2500, "meal": 1500}
