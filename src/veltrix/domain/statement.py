@@ -358,21 +358,22 @@ def _add_registration(
 
     donations = donations_of_others(registration) if registration.is_passed_on else set()
 
-    def is_included(funds: Funds, pot: Pot) -> bool:
+    def is_included(row: TicketCharge | Funds, pot: Pot) -> bool:
         if belongs is None:
             return True
         # A fee, or a previous holder's donation, is shown to the person who was charged, whoever paid it.
-        if pot is Pot.FEE or (pot is Pot.PRICE and funds.ticket_number in donations):
-            return belongs(account, Pot.FEE, funds.order, funds.order, funds.order)
-        payment = lines[funds.payment].payment
+        if pot is Pot.PRICE and row.ticket_number in donations:
+            pot = Pot.FEE
+        if pot is Pot.FEE or isinstance(row, TicketCharge):
+            return belongs(account, pot, row.order, row.order, row.order)
+        payment = lines[row.payment].payment
         return belongs(
-            account, pot, funds.order, payment.payer, refund_recipient(registration, account, payment)
+            account, pot, row.order, payment.payer, refund_recipient(registration, account, payment)
         )
 
     charged, paid = _ZERO_BY_POT.copy(), _ZERO_BY_POT.copy()
     for charge in account.charges:
-        pot = Pot.FEE if charge.pot is Pot.PRICE and charge.ticket_number in donations else charge.pot
-        if belongs is None or belongs(account, pot, charge.order, charge.order, charge.order):
+        if is_included(charge, charge.pot):
             charged[charge.pot] += charge.amount_minor
             statement.kept_donation_minor += _kept_donation_minor(registration, charge)
     for funds in account.funds:
