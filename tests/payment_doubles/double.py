@@ -143,6 +143,7 @@ class Double:
         self.received_requests = []
         self.rate_limited_count = 0
         self.duplicate_refunds = 0
+        self.duplicate_window_s = 3600  # Mollie refuses an equal refund for so long
         self.prompt = prompt
         self.balance_transactions = []
         self.payouts = []

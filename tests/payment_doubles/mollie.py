@@ -21,7 +21,6 @@ SETTLEMENT_PERMISSIONS = {
 """The permission that each list of a settlement requires in addition to `settlements.read`."""
 OPEN_MINUTES = {"ideal": 15, "creditcard": 30, "paypal": 3 * 1440, "banktransfer": 12 * 1440}
 """The minutes until an unpaid payment expires, by payment method."""
-DUPLICATE_REFUND_S = 3600
 _PRIVATE_HOST = re.compile(r"[^.]+|.*\.(localhost|local)|(127|10|192\.168)\.[\d.]+")
 FIXED_TIMESTAMP = "2030-03-17T17:46:40+00:00"
 _KIND_BY_SETTLEMENT_LIST = {"payments": "charge", "refunds": "refund", "chargebacks": "dispute"}
@@ -325,7 +324,8 @@ class MollieDouble(Double):
 
     def _refuse_duplicate(self, page, amount):
         if any(
-            refund.amount == amount and self._age_s(refund) < DUPLICATE_REFUND_S for refund in page.refunds
+            refund.amount == amount and self._age_s(refund) < self.duplicate_window_s
+            for refund in page.refunds
         ):
             self.duplicate_refunds += 1
             raise _refusal(409, "A duplicate refund has been detected")

@@ -69,6 +69,7 @@ _FRAME = re.compile(r"AMOUNT\(0\)|<(td|path) .*")
 _SUMMARY_ENTRY = re.compile(r"\d (more tickets?|tickets? fewer)")
 _ENTRY_WITHOUT_TICKETS = re.compile(r"(?m)^(?:.*\n|<p .*>)0 more tickets · (−?€[\d,]+\.\d\d).*\n")
 """An event in a daily summary, as text or as HTML, whose sales have changed although its tickets have not."""
+_COUNT_OF_ROWS = re.compile(r"Everybody · \d+ found")
 _TICKET_NUMBER = re.compile(
     r"(seat[=-]|add=|(?:seat|add|s\d+\.key) value=|ticket[s/-]+|(?:with|spot|came)\."
     r"|/cancel|UID:\w+-)\d+"
@@ -179,6 +180,9 @@ class _FilteredOutput(Output):
                 for name, cell in list(row.items()):
                     if _DONATION.search(name) or _masked(cell, name) in (name, "AMOUNT(0)"):
                         del row[name]
+        if self.label.startswith("end: GET /v1/people?") and "items" in content["body"]:
+            # An event's people follow their orders' last changes, and a donation may need one more.
+            content["body"]["items"].sort(key=lambda person: person["name"])
         return _masked(_without_lines(content, _DONATION))
 
 
@@ -289,6 +293,8 @@ class WithoutDonations(Installation):
         super().__init__(*arguments)
         self.outputs = _FilteredOutputs()
         self._client = self._connect()
+        # Mollie would delay the second of two equal refunds, and a donation makes them unequal.
+        self.provider.duplicate_window_s = 0
 
     def step_for(self, action: Action) -> Action | None:
         if action in (ticket_steps.cancel, gala_steps.cancel_order):
@@ -393,11 +399,18 @@ MAY_DIFFER = (
         before=MISSING,
     ),
     ExpectedChange(
-        "The report has a column for sales even if only donations remain.",
+        "The report has columns for sales and cancellations even if only donations have any.",
         r".* /console/events/\w+/reports\b.*",
         r"body\.Sales by ticket\[\]",
         before=MISSING,
-        today=lambda line: line in ("<th scope=col>", "Sales"),
+        today=lambda line: line in ("<th scope=col>", "Sales", "Cancelled"),
+    ),
+    ExpectedChange(
+        "The unfiltered list of an event's people counts its rows, among which are the donors'.",
+        r".* /console/events/\w+/people #\d+",
+        r"body\..*\[\]",
+        before=_COUNT_OF_ROWS.fullmatch,
+        today=_COUNT_OF_ROWS.fullmatch,
     ),
     ExpectedChange(
         "A larger invoice needs an address.", r".*/invoices?[? ].*", r"body\.(needs_address|Invoice\[\])"

@@ -45,6 +45,7 @@ TWINS = {
             840880281,
             819013296,
             639879304,
+            854270465,
         ),
         donation.MAY_DIFFER,
         donation.WithoutDonations,
