@@ -175,6 +175,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
         "test_payments": 13,
         "shared_deadline_ms": 14,
         "ticket_terms": 15,
+        "others_reversed_minor": 16,
     },
     ChooseAddOn: {"slot": 12},
     Move: {"slot": 12, "together": 12, "whole_type": 15, "member": Since.MEMBERSHIPS},

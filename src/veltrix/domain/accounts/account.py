@@ -178,6 +178,7 @@ class Handover(Struct, frozen=True, array_like=True, gc=False):
     """The charges and funds that move with tickets to the registration `to`.
 
     The tickets are numbered from 1, in the order of `prices_minor`. The last of `buyers` is the sender.
+    Funds in `Pot.DISPUTED` are what chargebacks took from the prices, and a reversal would restore.
     """
 
     to: str
@@ -186,6 +187,10 @@ class Handover(Struct, frozen=True, array_like=True, gc=False):
     funds: tuple[Funds, ...]
     payments: tuple[ReceivedPayment, ...]
     buyers: tuple[Buyer, ...]
+
+    @property
+    def paid_minor(self) -> int:
+        return sum(funds.amount_minor for funds in self.funds if funds.pot is not Pot.DISPUTED)
 
 
 class Account(Struct, frozen=True, omit_defaults=True, gc=False):
@@ -213,10 +218,7 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
     keeps_donations: bool = False
     """Whether the retained part of a cancelled donation is charged as a donation, not as a fee."""
     others_reversed_minor: int = 0
-    """The sum of previous holders' payments that were reversed after the tickets had become valid.
-
-    It includes chargebacks from before the tickets were split off, whose `Dispute` stays with the giver.
-    """
+    """The sum of previous holders' payments that were reversed after the tickets had become valid."""
 
     @property
     def has_mixed_money(self) -> bool:

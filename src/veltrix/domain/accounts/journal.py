@@ -297,6 +297,11 @@ def _entries(
         yield from _entries(payment, origin, _TRANSIT, amount_minor, today)
         yield from _entries(payment, _TRANSIT, target, amount_minor, today)
         return
+    if {origin, target} == {_CHARGEBACK_OFFSET, _TRANSIT}:  # an offset moves with its ticket
+        payers_order = _Side(Pot.UNASSIGNED, order=payment.payer)
+        yield from _entries(payment, origin, payers_order, amount_minor, today)
+        yield from _entries(payment, payers_order, target, amount_minor, today)
+        return
     external_side = target if origin.order else origin
     refund = external_side.refund
     # A payment or refund may be recorded days after the money moved. Any other entry is dated today.

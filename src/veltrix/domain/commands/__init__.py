@@ -556,6 +556,8 @@ class JoinOccurrence(Struct, frozen=True):
     """The old hold's deadline, if the new hold stays in a booking that awaits one bank transfer."""
     ticket_terms: tuple[GrantedTerms | None, ...] | UnsetType = UNSET
     """Each old ticket's refund terms, where they are better than `terms`."""
+    others_reversed_minor: int | UnsetType = UNSET
+    """The old registration's `Account.others_reversed_minor`."""
 
 
 class EndTestMode(Struct, frozen=True):

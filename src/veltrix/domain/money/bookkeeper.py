@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from veltrix.domain.accounts.account import (
     Account,
     Buyer,
+    Dispute,
     Funds,
     Handover,
     LapsedPrice,
@@ -234,7 +235,9 @@ class Bookkeeper:
             if is_holders_price and position.ticket_number in ticket_numbers:
                 self.move(position, position._replace(order=order), amount_minor)
 
-    def hand_over(self, to: str, prices_minor: Mapping[int, int], holder: Buyer) -> Handover:
+    def hand_over(
+        self, to: str, prices_minor: Mapping[int, int], holder: Buyer, *, with_chargebacks: bool
+    ) -> Handover:
         """Begin a rebooking to another occurrence: remove and return the price charges and funds of some
         tickets.
 
@@ -264,6 +267,8 @@ class Bookkeeper:
             if position.ticket_number in handover_numbers and position.pot is Pot.PRICE
         ]
         parts = self.withdraw(sum(self.funds.values()), positions)  # empties these positions
+        if with_chargebacks:
+            parts += tuple(self._release_chargebacks(handover_numbers))
         payment_ids = {part.payment for part in parts}
         return Handover(
             to,
@@ -277,6 +282,20 @@ class Bookkeeper:
             ),
             (*self.buyers.values(), holder),
         )
+
+    def _release_chargebacks(self, ticket_numbers: Collection[int]) -> list[Funds]:
+        """Remove and return what chargebacks took from the prices of these tickets."""
+        released: list[Funds] = []
+        for dispute in self.disputes.values():
+            parts = [
+                part
+                for part in dispute.parts
+                if part.pot is Pot.PRICE and part.ticket_number in ticket_numbers
+            ]
+            staying = tuple(part for part in dispute.parts if part not in parts)
+            self.disputes[dispute.payment] = replace(dispute, parts=staying)
+            released += (replace(part, pot=Pot.DISPUTED) for part in parts)
+        return released
 
     def take_over(self, handover: Handover, ticket_numbers: Sequence[int]) -> None:
         """Finish a rebooking. Replace these tickets' price charges by those from `hand_over`, with their
@@ -296,9 +315,12 @@ class Bookkeeper:
         for payment in handover.payments:
             self.payments.setdefault(payment.id, payment)
         for funds in handover.funds:
-            self.post(
-                position_of(funds)._replace(ticket_number=ticket_numbers[funds.ticket_number - 1]),
-                funds.amount_minor,
-            )
+            part = replace(funds, ticket_number=ticket_numbers[funds.ticket_number - 1])
+            if part.pot is Pot.DISPUTED:
+                earlier = self.disputes.get(part.payment, Dispute(part.payment))
+                parts = (*earlier.parts, replace(part, pot=Pot.PRICE))
+                self.disputes[part.payment] = replace(earlier, parts=parts)
+            else:
+                self.post(position_of(part), part.amount_minor)
         self.buyers |= {buyer.order: buyer for buyer in handover.buyers if buyer.order != self.order}
         self.origin = handover.buyers[-1].registration  # `hand_over` lists the current holder last

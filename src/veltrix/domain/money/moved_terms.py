@@ -53,7 +53,7 @@ def rebooked_terms(event: Event, old: Registration, target: EventSpec, new: Regi
     promised: list[PromisedRefund] = []
     if old.payment.promised:
         promised = _carried_steps(old_spec, old, ticket=None, entry_ms=entry_ms, shifts=not lead_ms)
-    is_paid = old.account.rebooked.funds or old.has_paid_elsewhere()
+    is_paid = old.account.rebooked.paid_minor or old.has_paid_elsewhere()
     if is_paid and event.status is not EventStatus.CANCELLED:
         current_percent = cancellation_refund_percent(old_spec, old, now_ms) or 0
         if not old_spec.has_date():

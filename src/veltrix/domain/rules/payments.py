@@ -263,8 +263,8 @@ def reverse_payment(context: Context, body: ReversePayment) -> StepResult:
 
 
 def _forget_unused_payments(books: Bookkeeper) -> None:
-    """Drop the payments that were reversed completely, unless funds or refunds still refer to them."""
-    used = {position.payment for position in books.funds}
+    """Drop the payments that were reversed completely, unless funds, refunds or disputes refer to them."""
+    used = {position.payment for position in books.funds} | books.disputes.keys()
     used.update(part.payment for refund in books.refunds.values() for part in refund.parts)
     books.payments = {
         key: payment for key, payment in books.payments.items() if key in used or payment.arrived_minor

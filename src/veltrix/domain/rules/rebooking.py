@@ -61,7 +61,8 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
     # A `Fix` applies only from a certain rules version on, so that old logs replay unchanged.
     if context.has(Fix.REFUND_RELEASES_BUYER):
         _release_refunded_buyers(after)
-    hand_over_tickets(event, after, body.to, body.ticket_numbers)
+    with_chargebacks = context.has(Fix.MONEY_STAYS_WITH_PAYER)
+    hand_over_tickets(event, after, body.to, body.ticket_numbers, with_chargebacks=with_chargebacks)
     if context.has(Fix.REBOOKING_KEEPS_TERMS):
         # A `rebooked` ticket still counts as a use of its access code at this occurrence.
         after.items = tuple(
@@ -92,7 +93,9 @@ def _release_refunded_buyers(after: Registration) -> None:
     after.account = books.account()
 
 
-def hand_over_tickets(event: Event, after: Registration, to: str, numbers: Sequence[int]) -> Handover:
+def hand_over_tickets(
+    event: Event, after: Registration, to: str, numbers: Sequence[int], *, with_chargebacks: bool = True
+) -> Handover:
     """End the tickets with these numbers, and return their prices and money for the registration `to`."""
     settle(event, after)
     books = bookkeeper_of(after)
@@ -102,7 +105,8 @@ def hand_over_tickets(event: Event, after: Registration, to: str, numbers: Seque
     else:
         after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None
     prices_minor = {number: tickets[number].price_minor for number in numbers}
-    books.rebooked = books.hand_over(to, prices_minor, Buyer(books.order, after.id, after.holder))
+    holder = Buyer(books.order, after.id, after.holder)
+    books.rebooked = books.hand_over(to, prices_minor, holder, with_chargebacks=with_chargebacks)
     # `kept_minor` is the cancellation fee, and rebooking has none.
     after.items = tuple(
         replace(ticket, kept_minor=0) if ticket.number in numbers and ticket.price_minor else ticket
@@ -191,6 +195,7 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
     books = bookkeeper_of(after)
     books.take_over(handover, body.ticket_numbers)
     books.test_payments += body.test_payments or ()
+    books.others_reversed_minor += body.others_reversed_minor or 0
     after.account = books.account()
     if handover.funds:
         after.payment = payment_of(after)
@@ -215,9 +220,9 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
         set_next_deadline(after, until_ms)
     elif is_held:
         kind, after.booking = FactKind.REGISTRATION_HELD, UNSET
-    elif moved_minor := sum(funds.amount_minor for funds in handover.funds):
+    elif handover.paid_minor:
         # The hold has ended meanwhile, so the money is treated like a late payment.
-        kind, reason = settle_payment(context, after, moved_minor, body.person)
+        kind, reason = settle_payment(context, after, handover.paid_minor, body.person)
     settle(event, after)
     if kind is FactKind.REGISTRATION_PAYMENT_RECORDED:
         reason = DATE_CHANGED

@@ -17,7 +17,7 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.accounts.account import Account, Buyer, Funds, Pot
+from veltrix.domain.accounts.account import Account, Buyer, Pot
 from veltrix.domain.commands import Transfer
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.facts import ADDRESS_CORRECTED, FORMER_HOLDER_CORRECTED, Fact, FactKind
@@ -359,20 +359,13 @@ def _keep_order_with_buyer(
             for claim, amount_minor in books.charges.items()
             if claim.pot is Pot.PRICE and books.paid_minor(claim) < amount_minor
         }
-        unpaid_numbers -= {part.ticket_number for part in _charged_back(context, books, tickets)}
+        if context.has(Fix.MONEY_STAYS_WITH_PAYER):
+            parts = (part for dispute in books.disputes.values() for part in dispute.parts)
+            unpaid_numbers -= {part.ticket_number for part in parts if part.pot is Pot.PRICE}
         books.reassign(unpaid_numbers & {ticket.number for ticket in tickets}, new_order)
     if after.payment is not UNSET and (checkout := after.payment.opened) is not UNSET:
         after.payment = replace(after.payment, opened=replace(checkout, payer=checkout.payer or books.order))
     return Buyer(books.order, before.id, before.holder)
-
-
-def _charged_back(context: Context, books: Bookkeeper, tickets: Sequence[Ticket]) -> list[Funds]:
-    """Return the money that chargebacks took from these tickets' prices, which only its payer owes again."""
-    if not context.has(Fix.MONEY_STAYS_WITH_PAYER):
-        return []
-    numbers = {ticket.number for ticket in tickets}
-    parts = (part for dispute in books.disputes.values() for part in dispute.parts)
-    return [part for part in parts if part.pot is Pot.PRICE and part.ticket_number in numbers]
 
 
 def _split_money(
@@ -401,11 +394,12 @@ def _split_money(
     books = bookkeeper_of(remaining)
     new_books = Bookkeeper(Account(order_of(received)))
     buyer = _keep_order_with_buyer(context, body, before, remaining, books, tickets, new_books.order)
-    handover = books.hand_over(received.id, {ticket.number: ticket.price_minor for ticket in tickets}, buyer)
+    prices_minor = {ticket.number: ticket.price_minor for ticket in tickets}
+    with_chargebacks = context.has(Fix.MONEY_STAYS_WITH_PAYER)
+    handover = books.hand_over(received.id, prices_minor, buyer, with_chargebacks=with_chargebacks)
     new_books.take_over(handover, [ticket.number for ticket in received.items])
     new_books.test_payments = books.test_payments
-    charged_back_minor = sum(part.amount_minor for part in _charged_back(context, books, tickets))
-    new_books.others_reversed_minor = books.others_reversed_minor + charged_back_minor
+    new_books.others_reversed_minor = books.others_reversed_minor
     settle(context.event, remaining, books)
     settle(context.event, received, new_books)
 

@@ -371,11 +371,11 @@ async def _money_changes(run: FinishedRun, records: PartitionRecords) -> dict[in
                 elif not was_open:  # a refund that had been sent has failed, so its money is back
                     amounts[record.offset] = amount_minor
             case JoinOccurrence(handover=handover):
-                amounts[record.offset] = sum(funds.amount_minor for funds in handover.funds)
+                amounts[record.offset] = handover.paid_minor
             case LeaveOccurrence():
                 departed = facts[result_seqs[record.offset]].registration
                 assert departed is not None and departed.account and departed.account.rebooked, "not rebooked"
-                amounts[record.offset] = -sum(funds.amount_minor for funds in departed.account.rebooked.funds)
+                amounts[record.offset] = -departed.account.rebooked.paid_minor
     return amounts
 
 

@@ -19,6 +19,7 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.domain import limits
+from veltrix.domain.accounts.account import Pot
 from veltrix.domain.codes import REBOOKED_PREFIX, find_code
 from veltrix.domain.commands import (
     Actor,
@@ -179,7 +180,7 @@ class RebookingJob:
         new = await self._replacements.load(handover.to)
         if new.event != context.params.to:
             return False
-        is_paid = sum(funds.amount_minor for funds in handover.funds) >= sum(handover.prices_minor)
+        is_paid = handover.paid_minor >= sum(handover.prices_minor)
         new_ticket_numbers = tuple(ticket.number for ticket in _tickets_with_addons(new))
         context.progress.new_registration = new.id
         context.progress.departure = Departure(
@@ -321,6 +322,10 @@ class RebookingJob:
             target.partition, Fix.TICKET_REFUND_RIGHTS.since
         ):
             command = replace(command, ticket_terms=ticket_terms)
+        has_chargeback = any(funds.pot is Pot.DISPUTED for funds in command.handover.funds)
+        # Older rules can carry over neither debt. With this field, the command waits for the upgrade.
+        if has_chargeback or old.account.others_reversed_minor:
+            command = replace(command, others_reversed_minor=old.account.others_reversed_minor)
         decision = await self._submit(context, new, command, f"join-{progress.refused_joins}")
         if decision.outcome is Outcome.ACCEPTED:
             await replacements.review_booking(organizer, old, new)

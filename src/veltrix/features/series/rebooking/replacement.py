@@ -305,7 +305,7 @@ def due_again_minor(event: Event, registration: Registration) -> int:
     if event.status is not EventStatus.CANCELLED or not (statement.refunded_minor or statement.sending_minor):
         return 0
     handover = if_rebooked(event, registration)
-    return sum(handover.prices_minor) - sum(funds.amount_minor for funds in handover.funds)
+    return sum(handover.prices_minor) - handover.paid_minor
 
 
 def keeps_confirmation(event: Event, registration: Registration) -> bool:
