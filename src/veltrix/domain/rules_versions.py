@@ -37,6 +37,7 @@ from veltrix.domain.commands import (
     IssueInvoice,
     JoinOccurrence,
     Move,
+    MoveDay,
     RecordDispute,
     RecordPayment,
     RecordRefund,
@@ -179,6 +180,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     },
     ChooseAddOn: {"slot": 12},
     Move: {"slot": 12, "together": 12, "whole_type": 15, "member": Since.MEMBERSHIPS},
+    MoveDay: {"unattended_before_seq": 16},
     ProgrammeItem: {"slots": 12, "next_date": 13},
     SlotRow: {"numbering": 13, "offsets": 14, "exclusive": 14, "min_people": 14, "surplus": 15},
     ChangeEvent: {
@@ -273,7 +275,6 @@ class Fix(Enum):
     WAIVER_LOWERS_DONATIONS = 16, "waivers that lower donations first"
     POSTPONEMENT_IN_XML = 16, "electronic invoices that name a postponed event's planned date"
     DAYS_KEEP_PLAN = 16, "moved days that remember their planned start"
-    PAST_DAYS_MOVE = 16, "making up a day that is over"
     LATE_WITHDRAWALS = 16, "withdrawing a consent after its event was cancelled"
 
     def __init__(self, since: int, summary: str) -> None:

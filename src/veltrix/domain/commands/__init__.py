@@ -133,6 +133,10 @@ class MoveDay(Struct, frozen=True):
     day: str
     starts_local: str
     ends_local: str
+    unattended_before_seq: int | UnsetType = UNSET
+    """The partition's next fact number when the sender saw that nobody had attended the day. A day that is
+    over moves only with this number, and only if no fact was recorded since.
+    """
 
 
 class CancelDay(Struct, frozen=True):

@@ -463,7 +463,10 @@ def remind(context: Context, body: Remind) -> StepResult:
 
 
 def move_day(context: Context, body: MoveDay) -> StepResult:
-    """Reschedule a day, even a past one. The order of days may change, but days must not overlap."""
+    """Reschedule a day. The order of days may change, but days must not overlap."""
+    # Check-ins would move with their day. The sender found none, but any fact since then may be one.
+    if body.unattended_before_seq not in (UNSET, context.state.next_seq):
+        return refused(Refusal.VERSION_CONFLICT, "somebody may have been checked in meanwhile")
     return _change_day(context, body, FactKind.EVENT_DAY_MOVED)
 
 
@@ -475,11 +478,7 @@ def cancel_day(context: Context, body: CancelDay) -> StepResult:
 def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> StepResult:
     event = context.event
     spec = with_changed_day(
-        event.spec,
-        body,
-        context.now_ms,
-        follows_slots=context.has(Fix.DAY_REFUND_FOLLOWS_SLOTS),
-        moves_past=context.has(Fix.PAST_DAYS_MOVE),
+        event.spec, body, context.now_ms, follows_slots=context.has(Fix.DAY_REFUND_FOLLOWS_SLOTS)
     )
     if spec == event.spec:
         return accepted()
@@ -507,7 +506,7 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
 
 
 def with_changed_day(
-    spec: EventSpec, body: MoveDay | CancelDay, now_ms: int, *, moves_past: bool, follows_slots: bool = True
+    spec: EventSpec, body: MoveDay | CancelDay, now_ms: int, *, follows_slots: bool = True
 ) -> EventSpec | Fault:
     """Return the specification with the day moved or cancelled, or the validation error that forbids it."""
     day = spec.day(body.day)
@@ -515,7 +514,7 @@ def with_changed_day(
         return Fault("day", "no_choice")
     refund = DayRefund(now_ms, follows_slots)
     if isinstance(body, MoveDay):
-        changed_day = _moved_day(spec, day, body, now_ms, moves_past=moves_past)
+        changed_day = _moved_day(spec, day, body, now_ms)
     else:
         changed_day = _cancelled_day(day, body, refund)
     if isinstance(changed_day, Fault):
@@ -528,14 +527,14 @@ def with_changed_day(
     return faults[0] if faults else changed_spec
 
 
-def _moved_day(spec: EventSpec, day: Day, body: MoveDay, now_ms: int, *, moves_past: bool) -> Day | Fault:
+def _moved_day(spec: EventSpec, day: Day, body: MoveDay, now_ms: int) -> Day | Fault:
     moved = replace(day, starts_local=body.starts_local, ends_local=body.ends_local)
     zone = spec.time_zone
     if day.cancelled:
         return Fault("starts_local", "day_is_cancelled")
     if moved == day:
         return day
-    if day.planned_end_ms(zone) <= now_ms and (day.took_place or not moves_past):
+    if day.planned_end_ms(zone) <= now_ms and (day.took_place or body.unattended_before_seq is UNSET):
         return Fault("starts_local", "day_is_over")
     if fault := next(check_period("", moved, zone), None):
         return fault

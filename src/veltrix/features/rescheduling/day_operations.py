@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.commands import CancelDay, MoveDay, RefundDay
@@ -66,6 +67,7 @@ _COMMAND_OPTIONS: Final[dict[str, Any]] = {
         Refusal.EVENT_ENDED,
         Refusal.EVENT_POSTPONED,
         Refusal.INVALID_CHANGE,
+        Refusal.VERSION_CONFLICT,
     ),
 }
 
@@ -155,7 +157,10 @@ class DayOperations:
             return await self._submitter.decided_response(request, earlier_decision)
         # The decider refuses a change to a cancelled or ended event, so that needs no preparation.
         if cached_event.event.status not in (EventStatus.CANCELLED, EventStatus.ENDED):
-            spec = await self._validate_change(cached_event.event, day, command)
+            if isinstance(command, MoveDay) and command != MoveDay(day.key, day.starts_local, day.ends_local):
+                command = replace(command, unattended_before_seq=await self._unattended(cached_event, day))
+                envelope = replace(envelope, body=command)
+            spec = self._validate_change(cached_event.event, command)
             # Keep the check-in staff's links valid until the event's new end.
             await self._helper_links.extend_link_retention(cached_event.event, spec.planned_end_ms())
             if isinstance(command, CancelDay) and _needs_cancellation_job(
@@ -171,13 +176,9 @@ class DayOperations:
                 )  # fmt: skip
         return await self._submitter.submit(request, identity, envelope, cached_event.partition)
 
-    async def _validate_change(self, event: Event, day: Day, command: MoveDay | CancelDay) -> EventSpec:
+    def _validate_change(self, event: Event, command: MoveDay | CancelDay) -> EventSpec:
         """Return the event's spec after the command. Raises `Problem` if the change is invalid."""
-        now_ms = self._clock.now_ms()
-        is_over = day.planned_end_ms(event.spec.time_zone) <= now_ms
-        # Check-ins would move with their day, so only a past day that nobody attended can be made up.
-        moves_past = isinstance(command, MoveDay) and is_over and not await self._was_attended(event, day)
-        result = with_changed_day(event.spec, command, now_ms, moves_past=moves_past)
+        result = with_changed_day(event.spec, command, self._clock.now_ms())
         if isinstance(result, Fault):
             raise invalid_body(FieldFault(_JSON_POINTERS.get(result.field, ""), result.code, result.params))
         if isinstance(command, MoveDay):
@@ -186,12 +187,17 @@ class DayOperations:
                     raise invalid_body(FieldFault(_JSON_POINTERS[name], "skipped_time"))
         return result
 
-    async def _was_attended(self, event: Event, day: Day) -> bool:
+    async def _unattended(self, cached_event: CachedEvent, day: Day) -> int | UnsetType:
+        """Return the partition's next fact number if the day is over and nobody has attended it."""
+        event = cached_event.event
+        if day.planned_end_ms(event.spec.time_zone) > self._clock.now_ms():
+            return UNSET
         await self._queries.sync_reads()
+        head = await self._queries.head(cached_event.partition)
         async for order in rows_of(registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)):
             if any(ticket.is_checked_in(day) for ticket in order.tickets()):
-                return True
-        return False
+                return UNSET
+        return UNSET if head is None else head.next_seq
 
     @Operation(
         "GET",

@@ -200,4 +200,6 @@ def test_the_share_of_a_ticket_paid_elsewhere_is_left_to_the_organizer():
 def test_a_past_day_can_be_made_up(rules, refusal):
     course = Course(rules=rules)
     course.partition.now_ms = SPEC.day("day-2").planned_end_ms(SPEC.time_zone)
-    assert course.refusal(MoveDay("day-2", "2027-05-08T10:00", "2027-05-08T18:00")) is refusal
+    move = MoveDay("day-2", "2027-05-08T10:00", "2027-05-08T18:00")
+    assert course.refusal(move) is Refusal.INVALID_CHANGE
+    assert course.refusal(replace(move, unattended_before_seq=course.partition.state.next_seq)) is refusal

@@ -22,6 +22,7 @@ from tests.support.invoices.business import (
 )
 from tests.support.platform import order_body
 from tests.support.printing import pages_of, text_of
+from veltrix.domain.commands import MoveDay
 from veltrix.formats.formatting.formats import format_day
 from veltrix.ports.members import Role
 
@@ -250,3 +251,21 @@ async def test_a_missed_evening_is_made_up_afterwards_and_a_leaver_does_not_pay_
         assert "You’re going" not in page and "This event is over" in page
         page = (await platform.public.get(f"/r/{bo['link']}")).text
         assert "New time" in page and "You’re going" in page
+
+
+async def test_a_past_day_does_not_move_with_a_simultaneous_check_in(monkeypatch):
+    async with running_course() as (platform, sign_in, event, _):
+        office, gateway = await sign_in(), platform.service.foundation.submitter.gateway
+        append = gateway.append_and_wait
+
+        async def append_after_check_in(envelope, *arguments, **options):
+            if isinstance(envelope.body, MoveDay):
+                await tick(office, event, "day-2", n1=True)
+            return await append(envelope, *arguments, **options)
+
+        monkeypatch.setattr(gateway, "append_and_wait", append_after_check_in)
+        date = f"{datetime.fromtimestamp(wall_clock.now_ms() / 1000, UTC) + timedelta(weeks=5):%Y-%m-%d}"
+        times = {"starts_at": f"{date}T18:00", "ends_at": f"{date}T20:00"}
+        path = f"/v1/events/{event}/days/day-2/move"
+        assert "version_conflict" in (await platform.organizer.post(path, json=times)).text
+        assert "a day that is over" in (await platform.organizer.post(path, json=times)).text
