@@ -23,6 +23,7 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest, JsonResponse, json_response
 from veltrix.foundation.web.signatures import Query
 from veltrix.pages.site.event.series_page import SeriesPages
+from veltrix.ports.event_query import EventOrder
 from veltrix.ports.queries import EventView
 from veltrix.ports.system import Clock
 
@@ -138,8 +139,13 @@ class PublicSeriesOperations:
         else:
             series = await store.get_cached(organizer, series_id)
         if series is not None:
-            for occurrence in (*public_occurrences(series, self._clock.now_ms()), *reversed(series.dates)):
-                if view := await self._series_pages.published(occurrence, fresh=request.needs_strong_read):
+            if request.needs_strong_read:
+                self._series_pages.forget(series.events)
+            for occurrences, order in (
+                (public_occurrences(series, self._clock.now_ms()), EventOrder.EARLIEST_START),
+                ([date for date in reversed(series.dates) if not date.left_out], EventOrder.LATEST_START),
+            ):
+                if view := await self._series_pages.first_published(organizer, occurrences, order):
                     return series, view
         raise Problem("unknown_series")
 

@@ -52,6 +52,7 @@ from veltrix.pages.site.common.pages import Pages, forces_light_theme
 from veltrix.pages.site.common.ticket_types import TicketTypeView, free_by_pool
 from veltrix.pages.site.event.code_checks import CODE_MAX_CHARS
 from veltrix.pages.site.event.page_metadata import EventHead, series_head
+from veltrix.ports.event_query import PUBLISHED, EventOrder, EventQuery
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 
@@ -123,6 +124,7 @@ class SeriesPages:
         store: SeriesStore,
         follow_settings: FollowSettingsStore,
     ) -> None:
+        self._queries = queries
         self._clock = clock
         self._links = links
         self._pages = pages
@@ -155,7 +157,7 @@ class SeriesPages:
         upcoming = [occurrence for occurrence in public_occurrences(series, now_ms) if not occurrence.undated]
         next_events = await self._next_occurrences(upcoming, only_free=not series.only_together)
         # The first of these occurrences supplies the tickets of the page.
-        featured = next_events or [await self._last_occurrence(series)]
+        featured = next_events or [await self._last_occurrence(organizer, series)]
         await self._pages.load_branding(request, organizer, series_id)
         presentation = await self._pages.presentation(featured[0].event, series_id)
         event = self._pages.translated(request, with_series_texts(featured[0].event, series))
@@ -275,13 +277,24 @@ class SeriesPages:
             "by_day": await self._by_day(request, in_month, course_state),
         }
 
-    async def _last_occurrence(self, series: Series) -> EventView:
+    async def _last_occurrence(self, organizer: str, series: Series) -> EventView:
         """Load the last occurrence that exists and is no draft. Raises `Problem` unknown_event."""
-        for occurrence in reversed(series.dates):
-            view = await self._load_event(occurrence)
-            if view and view.event.status is not EventStatus.DRAFT:
-                return view
+        if view := await self.first_published(organizer, series.dates[::-1], EventOrder.LATEST_START):
+            return view
         raise Problem("unknown_event")
+
+    async def first_published(
+        self, organizer: str, occurrences: Sequence[Occurrence], order: EventOrder
+    ) -> EventView | None:
+        """Load the first of these occurrences that is no draft. The list is sorted by `order`."""
+        ids = [occurrence.event for occurrence in occurrences if occurrence.event]
+        if not ids:
+            return None
+        view = await self._event_cache.get(ids[0])
+        if view and view.event.status is not EventStatus.DRAFT:
+            return view
+        views = await self._queries.events(EventQuery(organizer, PUBLISHED, order, ids=ids), "", 1)
+        return views[0] if views else None
 
     async def path_of(self, event: Event, alias: str) -> str:
         """The public page of the event's series; empty if it has none."""
