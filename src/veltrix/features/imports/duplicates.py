@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from functools import partial
+from operator import attrgetter
 from typing import Final
 
 from veltrix.domain import limits
@@ -214,12 +216,17 @@ class DuplicateFinder:
         commands = {row.command for row in self._rows_by_group[group]}
         matched_ids = {existing.registration.id for existing in candidates if existing.command in commands}
         matches: dict[str, Registration] = {}
-        for is_match in (_has_same_tickets, _is_same_order):
+        for is_match, compared in (
+            (_has_same_tickets, attrgetter("name", "ticket_types")),
+            (_is_same_order, attrgetter("order")),
+        ):
+            # Equal rows continue one pass over the candidates, as thousands may share a name like "Guest".
+            passes: dict[object, Iterator[_ExistingRegistration]] = {}
             for row in self._rows_by_group[group]:
                 if row.command in existing_commands or row.command in matches:
                     continue
-                remaining = (each for each in candidates if each.registration.id not in matched_ids)
-                match = next((existing for existing in remaining if is_match(row, existing)), None)
+                matching = passes.setdefault(compared(row), filter(partial(is_match, row), candidates))
+                match = next((each for each in matching if each.registration.id not in matched_ids), None)
                 if match is not None:
                     matched_ids.add(match.registration.id)
                     matches[row.command] = match.registration

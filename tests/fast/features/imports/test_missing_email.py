@@ -5,6 +5,8 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.imports.files import CAPACITY_100, import_file, preview, registered_people, report_of
 from tests.support.platform import running_platform
+from tests.support.work import lines_at_most
+from veltrix.features.imports.duplicates import NO_ADDRESS, DuplicateFinder, RowIdentity
 from veltrix.foundation.schemas.personal_data import decrypt_payloads
 
 ACCEPT = "?missing_email=accept"
@@ -141,3 +143,25 @@ async def test_the_import_page_asks_only_for_a_name_in_each_row():
         event = await platform.open_event()
         member = await sign_in()
         assert "with a name in each row" in await member.open(f"/console/events/{event}/files")
+
+
+@pytest.mark.extended
+async def test_the_search_for_duplicates_is_linear_even_if_all_guests_have_one_name():
+    count = 300
+    async with running_platform() as platform:
+        event = await platform.open_event(
+            pools=[{"key": "main", "capacity": 300}], categories=[{"key": "std"}]
+        )
+        assert await results(platform, event, "Name\n" + "Ann Lee\n" * count) == ["accepted"] * count
+        base = platform.service.foundation
+        cached_event = await base.event_cache.find(event)
+        stranger = RowIdentity("person", "bo li", "bo li", ("std",), "command")
+        finder = DuplicateFinder(base.ports, base.submitter.gateway, cached_event, [stranger])
+        with lines_at_most(100 * count):
+            await finder.load_guests()
+        rows = [RowIdentity(NO_ADDRESS, "ann lee", "ann lee", ("std",), f"row-{n}") for n in range(2 * count)]
+        finder = DuplicateFinder(base.ports, base.submitter.gateway, cached_event, rows)
+        await finder.load_guests()
+        with lines_at_most(100 * len(rows)):
+            matches = [await finder.find_match(row) for row in rows]
+        assert len({match.id for match in matches[:count]}) == count and not any(matches[count:])
