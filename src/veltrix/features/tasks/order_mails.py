@@ -27,7 +27,7 @@ from veltrix.features.tasks.task_list import TaskList
 from veltrix.features.tasks.wording import event_label
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.foundation.commands.settings import LiveSettings
-from veltrix.foundation.jobs.reactions import BatchReaction, ReactionName, ReactionStore
+from veltrix.foundation.jobs.reactions import OptionalReaction, ReactionName, ReactionStore
 from veltrix.foundation.records.store import RecordStore
 
 _GATHER_S: Final = 10.0  # orders within this time share the six database calls of a round
@@ -138,16 +138,23 @@ class OrderMails:
         self._tasks = tasks
         # Each organization has one record, whose id is the organization's name.
         self._outboxes = RecordStore(ports.documents, signer, ports.entropy, "order_mails", _Outbox)
-        self.reaction = BatchReaction(ReactionName.ORDER_MAILS, reactions, _new_order, self._add, _GATHER_S)
+        self.reaction = OptionalReaction(
+            ReactionName.ORDER_MAILS, reactions, _SEATING_FACTS, self._is_wanted, self._add, _GATHER_S
+        )
 
     async def _subscribers(self, organizer: str) -> list[Subscriber]:
         subscribers = await self._team.subscribers(organizer) if self._team else []
         return [subscriber for subscriber in subscribers if subscriber.wants_orders]
 
-    async def _add(self, organizer: str, orders: Sequence[_NewOrder]) -> None:
+    async def _is_wanted(self, organizer: str) -> bool:
+        return bool(await self._subscribers(organizer))
+
+    async def _add(self, organizer: str, facts: Sequence[NumberedFact]) -> None:
         now_ms = self._clock.now_ms()
-        fresh = [order for order in orders if now_ms - order.position[0] < _NEW_FOR_MS]
-        if not fresh or not await self._subscribers(organizer):
+        fresh = [
+            order for order in map(_new_order, facts) if order and now_ms - order.position[0] < _NEW_FOR_MS
+        ]
+        if not fresh or not await self._is_wanted(organizer):
             return
 
         def with_orders(stored: _Outbox | None) -> _Outbox:
@@ -207,7 +214,7 @@ def _line(orders: _EventOrders, spec: EventSpec, fmt: Formatter, people_url: str
 
 def _new_order(numbered: NumberedFact) -> _NewOrder | None:
     fact, order = numbered.fact, numbered.fact.registration
-    if fact.kind not in _SEATING_FACTS or fact.reason == DATE_CHANGED or order is None or not _is_new(order):
+    if fact.reason == DATE_CHANGED or order is None or not _is_new(order):
         return None
     ticket_types = tuple(unit.ticket_type for unit in order.priced_units())
     position = numbered.log_time_ms, numbered.seq

@@ -7,7 +7,7 @@ reaction cannot handle at once are stored as a `Backlog`, and the cursor moves o
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Hashable, Mapping, Sequence
 from enum import StrEnum
 from typing import Any, Final, TypeVar
 
@@ -15,7 +15,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.facts import NumberedFact
+from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.foundation.jobs.due_work import DueWork, Retries
 from veltrix.foundation.jobs.stalls import WorkKind
 from veltrix.foundation.records.fact_reader import FactReader, Throttle, cursor_at, is_in_ledger
@@ -177,30 +177,46 @@ class Reaction(FactReader[_Subject]):
         await self._records.move_cursor(self.name, partition, cursor, Cursor())
 
 
-class BatchReaction(Reaction[_Subject]):
-    """Calls `react` once per organizer with the subjects of a page of facts, in the order of the facts.
+class OptionalReaction(Reaction[str]):
+    """Calls `react` once per organizer with a page's facts of these `kinds`, in their order.
 
-    A failure repeats the page, so `react` may fail only because storage does.
+    The subject is the organizer, so the facts of an organizer for whom the reaction is not wanted are neither
+    kept nor read again. A failure repeats the page, so `react` may fail only because storage does.
     """
 
     def __init__(
         self,
         name: ReactionName,
         store: ReactionStore,
-        subject_of: Callable[[NumberedFact], _Subject | None],
-        react: Callable[[str, Sequence[_Subject]], Awaitable[None]],
+        kinds: Collection[FactKind],
+        is_wanted: Callable[[str], Awaitable[bool]],
+        react: Callable[[str, Sequence[NumberedFact]], Awaitable[None]],
         delay_s: float,
     ) -> None:
-        super().__init__(name, store, subject_of, lambda organizer, one: react(organizer, [one]), delay_s)
+        def organizer_of(numbered: NumberedFact) -> str | None:
+            return numbered.fact.organizer if numbered.fact.kind in kinds else None
+
+        # No single fact is ever postponed and retried, so the call for one subject has no facts.
+        super().__init__(name, store, organizer_of, lambda organizer, _: react(organizer, []), delay_s)
+        self._is_wanted = is_wanted
         self._react_to_all = react
 
+    async def _page_after(self, partition: int, seq: int) -> tuple[list[NumberedFact], NumberedFact]:
+        latest, last = await super()._page_after(partition, seq)
+        organizers = {numbered.fact.organizer for numbered in latest}
+        # A full page of organizers can pass over an earlier fact of a further organizer.
+        is_full = len(organizers) == limits.READER_PAGE_FACTS
+        if is_full or any([await self._is_wanted(organizer) for organizer in organizers]):
+            return await self._ledger_page_after(partition, seq)
+        return [], last
+
     async def react_or_postpone(self, facts: Sequence[NumberedFact]) -> None:
-        by_organizer: dict[str, list[_Subject]] = {}
+        by_organizer: dict[str, list[NumberedFact]] = {}
         for numbered in facts:
-            if subject := self._subject_of(numbered):
-                by_organizer.setdefault(numbered.fact.organizer, []).append(subject)
-        for organizer, subjects in by_organizer.items():
-            await self._react_to_all(organizer, subjects)
+            if organizer := self._subject_of(numbered):
+                by_organizer.setdefault(organizer, []).append(numbered)
+        for organizer, own_facts in by_organizer.items():
+            await self._react_to_all(organizer, own_facts)
 
 
 class Backlogs:

@@ -343,8 +343,10 @@ class FactReader(ABC, Generic[_Subject]):
 
     async def _page_after(self, partition: int, seq: int) -> tuple[list[NumberedFact], NumberedFact]:
         """Return the next relevant facts, and the last fact that the page covers."""
-        if page := self._buffers[partition].page_after(seq):
-            return page
+        return self._buffers[partition].page_after(seq) or await self._ledger_page_after(partition, seq)
+
+    async def _ledger_page_after(self, partition: int, seq: int) -> tuple[list[NumberedFact], NumberedFact]:
+        """Like `_page_after`, but with every fact of each subject."""
         facts = await self._queries.facts(partition, seq, limits.READER_PAGE_FACTS)
         if not facts:
             raise Unavailable(f"the ledger does not show fact {seq + 1} of partition {partition} yet")

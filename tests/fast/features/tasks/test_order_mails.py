@@ -18,6 +18,10 @@ from tests.support.tasks.organization import (
     member,
     running_organization,
 )
+from tests.support.work import lines_at_most
+from veltrix.domain import limits
+from veltrix.domain.identifiers import partition_of
+from veltrix.domain.values import replace
 from veltrix.ports.members import Role
 
 pytestmark = pytest.mark.extended
@@ -116,3 +120,35 @@ async def test_the_choice_survives_clients_and_processes_of_release_1_2():
             assert response.json()["notifications"] == earlier_fields | {"orders": True}
         stored = sign_ins.profile(await sign_ins.members.member(owner.id))
         assert msgspec.to_builtins(stored.notifications) == earlier_fields
+
+
+@in_simulated_time
+async def test_orders_cost_next_to_nothing_while_nobody_has_asked_for_the_mails():
+    async with running_organization() as shop:
+        service = shop.platform.service
+        reaction, queries = service.features.tasks.order_mails.reaction, service.foundation.ports.queries
+        await register(shop, await shop.platform.open_event())
+        await reaction.catch_up()
+        *_, last = await queries.facts(partition_of(shop.event), 0, 100)
+        order, count = last.fact.registration, 2_000
+        rush = [
+            replace(
+                last, seq=last.seq + n, fact=replace(last.fact, registration=replace(order, id=f"reg_{n}"))
+            )
+            for n in range(1, count + 1)
+        ]
+        with lines_at_most(20 * count):
+            for numbered in rush:
+                reaction.apply_fact(numbered)
+            assert await reaction._page_after(last.partition, last.seq) == ([], rush[-1])
+
+
+@in_simulated_time
+async def test_a_summary_counts_orders_that_fill_several_pages_of_facts(monkeypatch):
+    monkeypatch.setattr(limits, "READER_PAGE_FACTS", 3)
+    async with running_organization() as shop:
+        await subscribe(shop.owner)
+        event = await shop.platform.open_event(pools=[{"key": "main", "capacity": 20}])
+        await asyncio.gather(*(register(shop, event, f"G{number}") for number in range(10)))
+        await advance_to_task_review()
+        assert sum(int(headline.split()[0]) for headline in await headlines(shop)) == 10
