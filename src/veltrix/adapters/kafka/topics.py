@@ -156,8 +156,7 @@ async def prepare_topics(
             await admin.add_partitions(name, count)
             changes.append(f"raised {name} from {topic.partitions} to {count} partitions")
         changes += await _configure(admin, topic, wanted[name])
-    if changes:
-        await admin.wait_for_leaders(counts)
+    await admin.wait_for_leaders(counts)  # also without changes, which an earlier attempt may have made
     return changes
 
 
@@ -438,11 +437,17 @@ class Admin:
         )
 
     async def wait_for_leaders(self, counts: dict[str, int]) -> None:
-        """Return once every partition has a leader; new ones take a moment."""
-        async with asyncio.timeout(_REQUEST_TIMEOUT_S):
-            for name, count in counts.items():
-                while not await self._has_leaders(name, count):  # noqa: ASYNC110 - Kafka has no notification for this
-                    await asyncio.sleep(_LEADER_POLL_S)
+        """Return once every partition has a leader; new ones take a moment. Raises `Unavailable`."""
+        for name, count in counts.items():
+            try:
+                async with asyncio.timeout(_REQUEST_TIMEOUT_S):
+                    while not await self._has_leaders(name, count):  # noqa: ASYNC110 - Kafka has no notification for this
+                        await asyncio.sleep(_LEADER_POLL_S)
+            except TimeoutError:
+                raise Unavailable(
+                    f"{name} has a partition without a leader; check that Kafka's brokers run and are not "
+                    "overloaded, and repeat the command"
+                ) from None
 
     async def _has_leaders(self, name: str, count: int) -> bool:
         futures = self._admin.describe_topics(TopicCollection([name]), request_timeout=_REQUEST_TIMEOUT_S)
