@@ -42,7 +42,7 @@ class Instruction(NamedTuple):
 
 
 class HolderDetails(NamedTuple):
-    """What only the holder of a valid ticket may see."""
+    """What only the holder of a valid ticket may see, and how the reader's tickets admit, valid or not."""
 
     join_url: str = ""
     instructions: tuple[Instruction, ...] = ()
@@ -96,7 +96,7 @@ class Presentation(msgspec.Struct, frozen=True, omit_defaults=True):
         spec = event.spec
         if not (spec.join_url or self.instructions or self.ticket_type_instructions):
             return NO_HOLDER
-        if spec.sells_passes or event.status is EventStatus.CANCELLED or not may_join(event, registration):
+        if spec.sells_passes or event.status is EventStatus.CANCELLED:
             return NO_HOLDER
         if isinstance(ticket_numbers, int):
             ticket_numbers = (ticket_numbers,)
@@ -104,16 +104,24 @@ class Presentation(msgspec.Struct, frozen=True, omit_defaults=True):
         if not items:
             return NO_HOLDER
         held_types = list(dict.fromkeys(item.ticket_type for item in items))
-        instructions = self._instructions(spec, held_types, languages)
-        join_url, online_types = spec.join_url or "", self.online_types(spec)
-        if online_types is not None and set(online_types).isdisjoint(held_types):
-            return HolderDetails("", instructions, Attendance.IN_PERSON)
-        is_only_online = online_types is not None and all(
+        attendance = self._attendance(spec, items)
+        if not may_join(event, registration):
+            return HolderDetails(attendance=attendance)
+        join_url = "" if attendance is Attendance.IN_PERSON else spec.join_url or ""
+        return HolderDetails(join_url, self._instructions(spec, held_types, languages), attendance)
+
+    def _attendance(self, spec: EventSpec, items: Sequence[Ticket]) -> Attendance | None:
+        online_types = self.online_types(spec)
+        if online_types is None:
+            return None
+        if not any(item.ticket_type in online_types for item in items):
+            return Attendance.IN_PERSON
+        is_only_online = all(
             takes_online_seat(ticket_type.pools)
             for item in items
             if item.admits and (ticket_type := spec.ticket_type(item.ticket_type))
         )
-        return HolderDetails(join_url, instructions, Attendance.ONLINE if is_only_online else None)
+        return Attendance.ONLINE if is_only_online else None
 
     def _instructions(
         self, spec: EventSpec, held_types: Sequence[str], languages: Sequence[str]

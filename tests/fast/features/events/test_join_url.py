@@ -123,8 +123,9 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
         assert (await platform.public.get(f"/v1/registrations/{holder}")).json()["join_url"] == JOIN_URL
 
 
-async def test_a_new_link_is_mailed_only_to_holders():
-    async with message_harness(**ONLINE_EVENT) as harness:
+@pytest.mark.parametrize("former_link", [JOIN_URL, None])
+async def test_a_new_link_is_mailed_only_to_holders(former_link):
+    async with message_harness(**ONLINE_EVENT | {"join_url": former_link}) as harness:
         await register_and_get_link(harness, "Ada")
         await register_and_get_link(harness, "Una", ticket_type="paid")
         await new_mails(harness)
@@ -133,7 +134,8 @@ async def test_a_new_link_is_mailed_only_to_holders():
         mails = await new_mails(harness)
         assert set(mails) == {"ada"}
         (mail,) = mails["ada"]
-        assert mail.message["subject"] == "New link to join: Party"
+        assert mail.message["subject"] == "Current link to join: Party"
+        assert "new link" not in mail.text
         assert new_link in mail.links
         assert mail.calendar["location"] == new_link
 

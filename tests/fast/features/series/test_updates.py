@@ -245,7 +245,7 @@ async def test_new_join_link_is_not_mailed_to_the_waitlist():
         assert (await platform.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
         await wait_for_series(platform, series)
         ((to, subject, text),) = series_mails(platform)[before:]
-        assert (to, subject.partition(":")[0]) == ("ada@example.org", "New link to join")
+        assert (to, subject.partition(":")[0]) == ("ada@example.org", "Current link to join")
         assert "meet.example.org/new" in text
 
 

@@ -804,7 +804,7 @@ async def test_refund_promised_after_venue_change_cannot_be_kept():
             f"/console/events/{event}", data=owner.hidden_fields() | {"action": "cancel"}
         )
         assert "Everybody is refunded: €25" in confirmation.text
-        assert "Those who bought before the event was moved" in confirmation.text, (
+        assert "Those who bought before the event changed" in confirmation.text, (
             "later buyers have no promise"
         )
         assert 'name="return_money" hidden>\n1</textarea>' in confirmation.text

@@ -6,6 +6,7 @@ from tests.support.console.browsing import running_console, submit_without_confi
 from tests.support.console.forms import form_of
 from tests.support.invoices.business import text_of_pdf
 from tests.support.meetups import MEETUP, STREAM
+from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.rescheduling import EVENT_WITH_SLOTS, open_event_client, settle
 from tests.support.series.series import create_weekly_series, date_clients, wait_for_series
 
@@ -206,3 +207,33 @@ async def test_an_online_event_gains_a_venue_only_if_the_room_holds_everybody(ch
         assert "Aula" not in str((await event.call("GET"))["venue"])
         await owner.send(form, path)
         assert "Aula" in str((await event.call("GET"))["venue"])
+
+
+PRICE = {"price": {"amount_minor": 900, "currency": "EUR"}}
+
+
+@pytest.mark.parametrize(("key", "has_venue"), [("online", False), ("room", True)])
+async def test_an_unpaid_ticket_names_only_its_own_way_to_attend(key, has_venue):
+    async with running_console() as (platform, _, _):
+        priced = [each | PRICE for each in MEETUP["categories"]]
+        event = await open_event_client(platform, MEETUP | TRANSFER_PAYMENT, categories=priced)
+        await event.call("PUT", "/presentation", join_categories=["online"])
+        order = await event.order("Ada", [{"category": key}])
+        assert order["status"] == "held"
+        page = (await platform.public.get(f"/r/{order['link']}", follow_redirects=True)).text
+        assert ("Boathouse" in page) is has_venue
+        assert "or online" not in page and STREAM not in page
+
+
+@pytest.mark.parametrize(("venue", "is_offered"), [("Aula", False), ("Aula and online", True)])
+async def test_a_later_stream_is_not_called_a_move(venue, is_offered):
+    async with running_console() as (platform, _, _):
+        priced = [each | PRICE for each in LECTURE["categories"]]
+        event = await open_event_client(platform, LECTURE, categories=priced, **TRANSFER_PAYMENT)
+        order = await event.buy()
+        assert (
+            bool((await event.call("PATCH", join_url=STREAM, venue=venue))["full_refund_until"]) is is_offered
+        )
+        page = (await platform.public.get(f"/r/{order['link']}/cancel")).text
+        assert "was moved" not in page
+        assert ("you get a full refund" in page) is is_offered
