@@ -66,7 +66,7 @@ async def _task_channels(platform: RemotePlatform) -> None:
         CLUB, "club-owner", name="Della Delta", email="della@example.org", role="owner"
     )
     (member,) = (await platform.api(CLUB, "GET", "/v1/members"))["items"]
-    notifications = {"tasks": True, "summary": True, "language": "fr"}
+    notifications = {"tasks": True, "summary": True, "orders": True, "language": "fr"}
     await platform.api(CLUB, "PATCH", f"/v1/members/{member['id']}", {"notifications": notifications})
     event = await platform.create_event(CLUB, "audition", needs_approval=True)
     await platform.register_guest(event, "Abby Applies")

@@ -9,6 +9,7 @@ GUEST_LIST_CSV = """Name,Email,Status,Amount paid
 Pelle Part,pelle@example.org,on board,20.00
 Fulvia Full,fulvia@example.org,on board,60.00
 Abel Absent,abel@example.org,ashore,
+Noa Noaddress,,on board,
 """
 
 
@@ -42,7 +43,10 @@ async def _applications(platform: RemotePlatform) -> None:
 
 
 async def _paid_elsewhere(platform: RemotePlatform) -> None:
-    """Import a guest list with custom statuses and a partial payment, and record an external refund."""
+    """Import a guest list with custom statuses, a partial payment and a guest without an address.
+
+    Then record an external refund.
+    """
     event = await platform.create_event("acme", "cruise", **PAID_EVENT_FIELDS)
     path = f"/v1/events/{event}/uploads"
     upload = await platform.api("acme", "POST", path, content=GUEST_LIST_CSV, content_type="text/csv")
@@ -50,6 +54,7 @@ async def _paid_elsewhere(platform: RemotePlatform) -> None:
         "columns": {"A": "name", "B": "email", "C": "status", "D": "paid"},
         "statuses": {"on board": "attending", "ashore": ""},
         "category": "seat",
+        "missing_email": True,
     }
     job = await platform.wait_for_job(
         "acme", await platform.api("acme", "POST", f"{path}/{upload['id']}/import", mapping)

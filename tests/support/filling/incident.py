@@ -2,8 +2,8 @@
 
 The organizer `MERCHANT` sells tickets for a concert and a few other events. A backup is made, three more
 people pay, and restoring the backup loses their orders. Then the payment provider refuses a refund, and the
-mail server defers all mails. This leaves paused sales, payments without orders, a stalled refund and queued
-mails.
+mail server defers all mails. This leaves paused sales, payments without orders, a suspended API key, a
+stalled refund and queued mails.
 """
 
 from __future__ import annotations
@@ -127,6 +127,7 @@ class Incident:
 
     async def after_restore(self, mail_server: MailServer) -> None:
         """Resolve part of the restore, start both outages, and stop the clock."""
+        await self._confirm_owner()
         await self._resume_concert()
         # Mark one of the payments whose orders were lost as handled.
         *_, lost = (await self._api("GET", "/v1/unaccounted-payments"))["items"]
@@ -161,6 +162,13 @@ class Incident:
         await self.platform.post_action(
             late_buyer["id"], "money-returns", {"from_day": "day-3"}, who=MERCHANT
         )
+
+    async def _confirm_owner(self) -> None:
+        """End the owner's suspension. The API key from before the restore stays suspended."""
+        (owner,) = (await self._api("GET", "/v1/members"))["items"]
+        restore = await self._api("POST", "/v1/restore/resolve", {"confirm": [owner["id"]]})
+        assert restore["suspended"], restore
+        self.platform.read_later("suspended", "/v1/events")
 
     async def _resume_concert(self) -> None:
         """Add a lost buyer again and resume the concert's sale. The matinee and the draw stay paused."""
@@ -257,17 +265,10 @@ class Incident:
         )
         await self._api("POST", "/v1/templates/confirmed/en/test", {"to": "test@example.org"})
         await platform.post_action(self._payer["link"], "address", {"email": "paula.new@example.org"})
-        body = {
-            "event": await platform.create_event(MERCHANT, "yoga"),
-            "rule": "FREQ=WEEKLY;COUNT=2",
-            "open": True,
-        }
-        series = (await self._api("POST", "/v1/series", body))["id"]
-        await self._wait_for("/v1/series", unmade=0)
-        dates = (await self._api("GET", f"/v1/series/{series}/dates"))["items"]
+        _, dates = await platform.repeat_weekly(MERCHANT, await platform.create_event(MERCHANT, "yoga"), 2)
         booking = {
             "contact": {"name": "Bea Booking", "email": "bea@example.org"},
-            "dates": [{"event": date["event"], "seats": [{"category": "seat"}]} for date in dates],
+            "dates": [{"event": date, "seats": [{"category": "seat"}]} for date in dates],
         }
         await platform.api("", "POST", "/v1/bookings", booking, idempotency_key=new_idempotency_key())
         browser = platform.browser()

@@ -41,6 +41,7 @@ PAID_EVENT: dict[str, Any] = {
     "returning": True,
     "seats_per_registration": 4,
 }
+DONATION = {"key": "donation", "price": {"amount_minor": 1_000, "currency": "EUR"}, "admits": 0}
 Json = dict[str, Any]
 
 
@@ -63,7 +64,8 @@ class Merchant:
         """Open the concert and write two invoices, of which one is paid."""
         await self._api("PUT", "/v1/payment-account", self._provider.account)
         await self._api("PUT", "/v1/invoice-details", SELLER)
-        self._concert = await self._platform.create_event(MERCHANT, "concert", **PAID_EVENT)
+        fields = PAID_EVENT | {"categories": [*PAID_EVENT["categories"], DONATION]}
+        self._concert = await self._platform.create_event(MERCHANT, "concert", **fields)
         await self._api("PUT", f"/v1/events/{self._concert}/invoice-prefix", {"prefix": "CON-"})
         self._early_buyer = await self._buy_by_transfer("Edda Early", "seat", "seat")
         unpaid = await self._platform.register_guest(self._concert, "Uwe Unpaid", payment="transfer")
@@ -85,6 +87,7 @@ class Merchant:
         await self._refund_by_transfer()
         await self._reverse_mistake()
         await self._transfer_ticket()
+        await self._dispute_after_transfer()
         await self._sell_course()
         await self._sell_dates_and_pass()
         await self._book_dates_by_transfer()
@@ -210,6 +213,13 @@ class Merchant:
         """Transfer one of two paid and invoiced tickets to another person."""
         buyer, _ = await self._buy_online(self._concert, "Gus Giver", "seat", "seat", invoice={})
         await self._pass_on_last_ticket(buyer, "Tara Taker")
+
+    async def _dispute_after_transfer(self) -> None:
+        """Transfer a donor's only ticket. The donation and a later chargeback stay with the donor."""
+        donor, payment = await self._buy_online(self._concert, "Doris Donor", "donation", "seat")
+        await self._pass_on_last_ticket(donor, "Hanno Holder")
+        for change in (self._provider.dispute, self._provider.lose_dispute):
+            await self._change_at_provider(payment, change, "dispute_status")
 
     async def _pass_on_last_ticket(self, buyer: Json, name: str) -> None:
         offer = await self._platform.post_action(

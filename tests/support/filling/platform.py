@@ -9,6 +9,8 @@ import asyncio
 import re
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
+from email import message_from_string
+from email.policy import default
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -168,6 +170,21 @@ class RemotePlatform:
         for job in (await self.api(who, "GET", f"/v1/jobs?event={event}"))["items"]:
             if job["kind"] != "message":
                 assert (await self.wait_for_job(who, job))["status"] == "done"
+
+    async def find_in_mail(self, recipient: str, pattern: str) -> str:
+        """Wait for a mail whose unfolded headers or plain text match, and return the pattern's group."""
+        found: list[str] = []
+
+        async def is_mailed() -> bool:
+            for source in self.mails().values():
+                if recipient in source:  # parsing is slow
+                    mail = message_from_string(source, policy=default)
+                    headers = "".join(f"{name}: {value}\n" for name, value in mail.items())
+                    found.extend(re.findall(pattern, headers + mail.get_body(("plain",)).get_content()))
+            return bool(found)
+
+        await self.until(is_mailed)
+        return found[0]
 
     @staticmethod
     async def until(condition: Callable[[], Awaitable[bool]]) -> None:

@@ -30,6 +30,8 @@ LISTS = {
     "endpoint": "/v1/endpoints",
     "job": "/v1/jobs",
     "member": "/v1/members",
+    "membership_list": "/v1/membership-lists",
+    "message": "/v1/news",
     "notice": "/v1/notices?limit=10",
 }
 """For each path parameter, the list endpoint that provides its values."""

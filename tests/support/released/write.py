@@ -29,13 +29,19 @@ from tests.support.drand import PUBLIC_KEY
 from tests.support.filling.announcements import CLUB, create_announcement_samples, refresh_stored_tasks
 from tests.support.filling.beacon_draw import finish_beacon_draw, open_beacon_draw
 from tests.support.filling.changed_plans import change_plans
+from tests.support.filling.course_term import teach_course
+from tests.support.filling.court_season import run_court_season
 from tests.support.filling.fill import fill
+from tests.support.filling.followers import gather_followers
 from tests.support.filling.guest_lists import change_guest_lists
 from tests.support.filling.hybrid_series import create_hybrid_series
 from tests.support.filling.mail_accounts import MICROSOFT_CUSTOMER, own_mail_accounts
+from tests.support.filling.member_sales import sell_to_members
 from tests.support.filling.money import MERCHANT, Merchant
 from tests.support.filling.outside import ExternalServices, external_services
+from tests.support.filling.overtaking import overtake_waitlist
 from tests.support.filling.platform import RemotePlatform
+from tests.support.filling.privacy_requests import handle_privacy_requests
 from tests.support.filling.provider import Provider
 from tests.support.filling.rooms import HOST, let_room
 from tests.support.filling.served import (
@@ -94,6 +100,8 @@ async def populate(
     await clock.later(ADVANCE_SALE_MS / 1000)
     # `fill` moves the clock ahead of PostgreSQL's, which delays mails. Steps that wait for mail come first.
     await create_announcement_samples(platform)
+    await handle_privacy_requests(platform)  # its erasure would delete the uploaded list of members
+    await gather_followers(platform, await sell_to_members(platform))
     await let_room(platform)
     async with own_mail_accounts(platform, services.microsoft):
         draw = await open_beacon_draw(platform)  # a ticket lottery seeded by a public randomness beacon
@@ -102,6 +110,9 @@ async def populate(
         await fill_venues(platform)
         await change_plans(platform)
         await create_hybrid_series(platform)
+        await overtake_waitlist(platform)
+        await run_court_season(platform)
+        await teach_course(platform)
         await finish_beacon_draw(platform, draw)
         await merchant.sell()
         await merchant.leave_refund_requested()

@@ -18,6 +18,7 @@ from unittest.mock import patch
 from tests.support.filling.announcements import refresh_stored_tasks
 from tests.support.filling.incident import HISTORY_MS, Incident
 from tests.support.filling.money import MERCHANT
+from tests.support.filling.name_expiry import announce_expiry, wait_for_erasure, without_notice
 from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.provider import Provider
 from tests.support.filling.served import (
@@ -120,11 +121,14 @@ async def _play(
             clock,
         )
         await wait_for_repairs(incident.platform)
+        await announce_expiry(incident.platform, months=2)
         with patch.object(limits, "READER_PAGE_FACTS", 1):  # so that reactions store a backlog
             await incident.create_history()
-    async with served(config) as connect:
-        incident.platform.reconnect(connect)
-        await incident.before_backup()
+    with without_notice():
+        async with served(config) as connect:
+            incident.platform.reconnect(connect)
+            await wait_for_erasure(incident.platform)
+            await incident.before_backup()
     clock.ahead_ms = 0
     assert await _veltrix(directory, "backup", directory / "backups") == 0
     async with served(config) as connect:
@@ -132,7 +136,8 @@ async def _play(
         await incident.after_backup()
     # Lose everything that happened after the backup.
     shutil.rmtree(config.data.directory)
-    await _veltrix(directory, "restore", "--from", *(directory / "backups").iterdir())
+    await _veltrix(directory, "restore", "--suspend-access", "--from", *(directory / "backups").iterdir())
+    keys |= {"suspended": keys[MERCHANT], MERCHANT: await new_key(config, MERCHANT, FULL_SCOPES)}
     # Store a server benchmark (calibration), so that the recording contains one.
     documents = SqlDocuments(await DocumentsFile.open(config.data.directory / "documents.db"))
     await save_calibration(documents, CALIBRATION)
@@ -140,6 +145,7 @@ async def _play(
     async with _served_until_alert(directory, settings) as connect:
         platform = incident.platform
         platform.reconnect(connect)
+        await announce_expiry(platform, months=1)
         await incident.after_restore(mail_server)
         platform.examples += [example async for example in listed_examples(platform, MERCHANT)]
         await refresh_stored_tasks(platform, MERCHANT)
