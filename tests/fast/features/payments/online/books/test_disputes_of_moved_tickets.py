@@ -99,6 +99,19 @@ async def test_the_payer_owes_the_price_until_the_chargeback_is_reversed(tickets
         assert await platform_journal_problems(shop.platform) == []
 
 
+@pytest.mark.parametrize("steps", ["transfer rebooking chargeback", "chargeback transfer rebooking"])
+@in_simulated_time
+async def test_the_books_count_a_moved_chargeback_once(steps):
+    async with paid_ticket(2) as ticket:
+        await ticket.play(steps)
+        month = (await ticket.read())["changed_at"][:7]
+        await ticket.shop.skip_days(32)
+        totals = {
+            name: amount for name, _, amount in (await ticket.shop.books(month)).sheet("Sums") if amount
+        }
+        assert totals == {"Payments": 50, "Chargebacks, less reversals": -50}
+
+
 @in_simulated_time
 async def test_an_undone_payment_stays_the_payers_debt_at_another_date():
     async with paid_ticket(1) as ticket:
