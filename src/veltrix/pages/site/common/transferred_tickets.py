@@ -134,6 +134,10 @@ def transferred_view(
     spec = access.cached_event.event.spec
     orders = {part.order for part in parts}
     statement = orders_statement(orders, [(part.event, part.registration) for part in parts])
+    if all(part.registration.id != access.registration.id for part in parts):
+        # A dispute is recorded on the registration that was paid, which keeps only a part of the payment.
+        kept = orders_statement({access.order}, [(access.cached_event.event, access.registration)])
+        statement.withdrawn_minor += max(0, kept.withdrawn_minor - kept.own_minor)
     cancelled_parts = [part for part in parts if part.event.status is EventStatus.CANCELLED]
     cancelled = orders_statement(orders, [(part.event, part.registration) for part in cancelled_parts])
     donated_minor = sum(

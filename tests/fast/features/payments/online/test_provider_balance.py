@@ -12,12 +12,14 @@ from __future__ import annotations
 import asyncio
 import csv
 import io
+import re
 from decimal import Decimal
 
 import pytest
 
 from tests.payment_doubles import mollie
 from tests.support.outages import advance_hours, in_simulated_time, stalled_kinds
+from tests.support.payments.refunds import BO
 from tests.support.payments.restores import EVENT, RECORD_STORES, restorable_shop
 from tests.support.platform import new_idempotency_key, notices_of
 from veltrix.adapters.payment_providers.mollie import Mollie
@@ -416,6 +418,23 @@ async def test_charged_back_amount_is_not_listed_as_a_refund_to_make(provider):
         assert "€20 to refund" in await shop.console()
         assert (await shop.console("/payments")).count("Refunded another way") == 1
         assert shop.refunds(ada) == [] and "charged back by the bank" in await order_page_text(shop, ada)
+
+
+@pytest.mark.parametrize("outcome", ["open", "lost", "won"])
+@in_simulated_time
+async def test_payers_page_shows_the_chargeback_of_a_transferred_ticket(outcome):
+    async with restorable_shop() as shop:
+        ada = await shop.buy("Ada", tickets=3)
+        path = f"/v1/registrations/{ada.id}"
+        ticket = (await shop.get(path))["registration"]["seats"][0]["number"]
+        assert (await shop.platform.organizer.post(f"{path}/transfer", json=BO | {"seat": ticket})).is_success
+        shop.double.dispute(ada.page)
+        await shop.settle()
+        if outcome != "open":
+            (shop.double.win_dispute if outcome == "won" else shop.double.lose_dispute)(ada.page)
+            await shop.settle()
+        amounts = re.findall(r"€(\d+) charged back by the bank", await order_page_text(shop, ada))
+        assert amounts == ([] if outcome == "won" else ["50", "25"])
 
 
 @in_simulated_time
