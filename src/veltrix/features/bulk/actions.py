@@ -197,7 +197,7 @@ class ActionProgress(DiscontinuationProgress):
 _Context = JobContext[ActionParams, ActionProgress]
 DISCONTINUATIONS: Final = frozenset({Action.CANCEL_TICKETS, Action.MOVE_TICKETS})
 APPLICATION_DECISIONS: Final = frozenset({Action.APPROVE, Action.DECLINE})
-_FULL_PERCENT: Final = 100
+FULL_PERCENT: Final = 100
 _REFUND_ACTIONS: Final = frozenset({Action.RETURN_MONEY, Action.RETURN_PART})
 TASK_ACTIONS: Final = {
     Action.RELEASE_OVERDUE: Pending.TRANSFER,
@@ -662,7 +662,7 @@ def _ignores_version(params: ActionParams) -> bool:
     Cancelling an event starts refunds without a preview. It also corrects invoices and ends reservations,
     which raises versions, so a version check would skip people who are due a refund.
     """
-    refunds_all_tickets = params.action is Action.RETURN_PART and params.percent == _FULL_PERCENT
+    refunds_all_tickets = params.action is Action.RETURN_PART and params.percent == FULL_PERCENT
     return params.at_once and (params.action is Action.RETURN_MONEY or refunds_all_tickets)
 
 

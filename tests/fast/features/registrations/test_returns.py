@@ -212,6 +212,42 @@ async def test_cancelling_an_event_asks_whether_donations_are_refunded(is_used, 
         assert "Refund cancelled tickets and donations" in await owner.open(f"{event.console}/actions")
 
 
+async def test_refund_task_of_a_cancelled_event_keeps_donations_by_default():
+    async with running_console() as (platform, _, sign_in):
+        event = await open_event_client(platform, GALA)
+        order = await buy(event, TICKET, GIFT)
+        await event.call("POST", "/cancel")
+        await settle()
+        owner = await sign_in()
+        dialog = re.search(r'href="([^"]*/actions\?[^"]*)"', await owner.open(event.console))[1]
+
+        async def preview(action):
+            await owner.open(dialog)
+            await owner.send({"action": action})
+            await settle()
+            return words(await owner.open(owner.page.url.path))
+
+        text = await preview("return_money")
+        assert "Refund cancelled tickets and donations" in text and "In total, €65 is refunded" in text
+        text = await preview(re.search(r'value="(\w+)"[^>]* checked', await owner.open(dialog))[1])
+        assert "Refund cancelled tickets and keep the donations" in text and "as a fee" not in text
+        assert "In total, €40 is refunded" in text
+        await owner.send({"action": "begin"})
+        assert await owed_minor(event, order) == 4000
+        assert "money_kept" not in (await platform.organizer.get("/v1/tasks")).text
+
+
+async def test_cancelled_event_does_not_call_the_places_of_a_table_tickets():
+    table = {"key": "table", "price": {"amount_minor": 9000}, "admits": 4}
+    async with running_console() as (platform, _, sign_in):
+        event = await open_event_client(platform, GALA | {"categories": [table]})
+        await buy(event, {"category": "table"})
+        await event.call("POST", "/cancel")
+        await settle()
+        owner = await sign_in()
+        assert "Places taken before it was cancelled 4" in words(await owner.open(event.console))
+
+
 async def test_cancellation_mail_announces_no_refund_of_a_donation():
     async with event_with_mail(**GALA) as harness:
         event = EventClient(harness.platform, harness.event)

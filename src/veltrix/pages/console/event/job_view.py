@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from veltrix.features.bulk.actions import Action
+from veltrix.features.bulk.actions import FULL_PERCENT, Action
 from veltrix.features.bulk.job_operations import JobOut
 from veltrix.features.bulk.job_reports import EXPLAINED, ListedPerson, ReportPage, ReportRow
 from veltrix.foundation.schemas.events import EventOut
@@ -80,9 +80,20 @@ def kind_of(job: JobOut) -> JobKind:
     return JOB_KINDS.get(job.kind, JobKind())
 
 
+def has_donations_to_refund(event: EventOut) -> bool:
+    """Whether the action `return_money` can refund donations too."""
+    return event.status == "cancelled" and any(ticket_type.is_donation for ticket_type in event.ticket_types)
+
+
 def job_title(visitor: Visitor, event: EventOut, job: JobOut) -> str:
     params = job.order
     text = visitor.text
+    # A job that has begun may be older than the event's cancellation.
+    if job.status == "preview" and has_donations_to_refund(event):
+        if params.get("action") == Action.RETURN_MONEY and not params.keys() & {"from_day", "unused"}:
+            return str(text["bulk"]["return_donations_too"])
+        if params.get("action") == Action.RETURN_PART and params["percent"] == FULL_PERCENT:
+            return str(text["bulk"]["return_tickets"])
     name = text["bulk"].get(params.get("action")) or text["jobs"]["kinds"].get(job.kind, job.kind)
     ticket_type = None
     if "action" in params:
@@ -164,6 +175,8 @@ def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[st
         or (params["action"] == Action.RETURN_PART and event.status == "cancelled")
     )
     hint_key = "return_part_cancelled" if is_partial_cancellation_refund else params["action"]
+    if is_partial_cancellation_refund and params.get("percent") == FULL_PERCENT:
+        hint_key = Action.RETURN_MONEY  # no fee remains
     hint = words["hints"].get(hint_key)
     if job.total and hint:
         yield hint

@@ -11,9 +11,11 @@ from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
+from veltrix.domain.rules_versions import Fix
 from veltrix.features.bulk.actions import (
     APPLICATION_DECISIONS,
     DISCONTINUATIONS,
+    FULL_PERCENT,
     TASK_ACTIONS,
     Action,
 )
@@ -32,7 +34,7 @@ from veltrix.pages.console.common.pages import (
     on_problem,
 )
 from veltrix.pages.console.event.import_export import files_page
-from veltrix.pages.console.event.job_view import job_view, kind_of
+from veltrix.pages.console.event.job_view import has_donations_to_refund, job_view, kind_of
 from veltrix.pages.console.people.answers_view import amount_paid_elsewhere
 from veltrix.pages.console.people.export import export_people
 from veltrix.pages.console.people.selection import describe_selection, search_orders, selection_of
@@ -40,6 +42,8 @@ from veltrix.ports.access import Scope
 
 _MONEY_ACTIONS: Final = (Action.RETURN_MONEY, Action.RETURN_PART, Action.RELEASE_UNPAID)
 """Refunding in full or in part, and cancelling unpaid orders: offered only if the event takes payments."""
+_RETURN_TICKETS: Final = "return_tickets"
+"""The dialog's choice that refunds a cancelled event's tickets in full, and keeps the donations."""
 
 
 class JobPages(PageGroup):
@@ -66,6 +70,8 @@ class JobPages(PageGroup):
             body["percent"] = parse_count(fields["percent"])
         if action == Action.RETURN_MONEY and fields.get("from_day"):
             body["from_day"] = fields["from_day"]
+        if action == _RETURN_TICKETS:
+            body |= {"action": Action.RETURN_PART, "percent": FULL_PERCENT}
         with on_problem(self._render_action_dialog, visitor, fields):
             job = await visitor.api.call(
                 JobOut, "POST", f"/v1/events/{event_id}/actions", body, key=fields.get("key", "")
@@ -107,6 +113,18 @@ class JobPages(PageGroup):
             ]
         elif not takes_applications(event):
             hidden_actions += tuple(APPLICATION_DECISIONS)  # approve and decline
+        actions = [action.value for action in offered if action not in hidden_actions]
+        refunds_donations = has_donations_to_refund(event)
+        if (
+            refunds_donations
+            and not from_day
+            and Action.RETURN_MONEY in actions
+            and await visitor.console.has_rules(event.id, Fix.UNIFORM_RETURNS.since)
+        ):
+            actions.insert(actions.index(Action.RETURN_MONEY), _RETURN_TICKETS)
+            # The task that links here counts only ticket money, so donations stay by default.
+            if problem is None and fields["action"] == Action.RETURN_MONEY:
+                fields = {"action": _RETURN_TICKETS}
         return visitor.page(
             "bulk_action.html",
             problem,
@@ -115,7 +133,8 @@ class JobPages(PageGroup):
             orders=(await search_orders(visitor, selection, limit=1)).total,
             selection=urlencode(selection),
             from_day=from_day,
-            actions=[action.value for action in offered if action not in hidden_actions],
+            refunds_donations=refunds_donations,
+            actions=actions,
             fields=fields,
             faults=visitor.faults(problem),
         )
