@@ -7,13 +7,14 @@ logs and, for each command, the decision (accepted or refused) and the facts tha
 from __future__ import annotations
 
 import tomllib
+from collections.abc import Iterator
 from pathlib import Path
 
 import msgspec
 import pytest
 
 from tests.support.paths import ROOT
-from tests.support.released import write_rules
+from tests.support.released import rules_sources, write_rules
 from tests.support.released.rules_replay import (
     RecordedLog,
     Recording,
@@ -24,7 +25,10 @@ from tests.support.released.rules_replay import (
 )
 from veltrix.domain.commands import KIND_OF
 from veltrix.domain.decider import NEWEST_RULES, RULES
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
+from veltrix.domain.rules_versions import NEW_FIELDS
+from veltrix.domain.values import fields_of
 from veltrix.formats.encoding.wire import decode_command
 
 NEWEST_RELEASED_RULES = 15
@@ -75,6 +79,31 @@ def test_every_command_of_a_version_is_accepted_in_its_recording(recording: Reco
     assert accepted_kinds == {KIND_OF[command] for command in RULES[recording.rules_version].steps}
 
 
+def fields_set_in(value: object) -> Iterator[tuple[type, str]]:
+    """Yield the type and name of each field, at any depth, whose value is not its default."""
+    if isinstance(value, tuple):
+        for item in value:
+            yield from fields_set_in(item)
+    for field in fields_of(type(value)):
+        if (part := getattr(value, field.name)) != field.default:
+            yield type(value), field.name
+            yield from fields_set_in(part)
+
+
+def test_every_new_field_of_the_newest_released_version_is_accepted_in_its_recording():
+    """If this fails, add a test that sends the field to `TESTS` in write_rules.py, and record again."""
+    version = NEWEST_RELEASED_RULES
+    sent = {
+        field
+        for log in read_recording(path_of(version)).logs
+        for step in log.steps
+        if (step.result.decision["outcome"], step.result.decision["rules_version"]) == ("accepted", version)
+        for field in fields_set_in(decode_command(step.record.encode("latin-1")).body)
+    }
+    new = {(kind, name) for kind, names in NEW_FIELDS.items() for name in names if names[name] == version}
+    assert new - sent <= {(EventSpec, "abandoned")}  # only the rules set this field
+
+
 def test_minimum_rules_version_of_a_command_is_at_most_the_version_that_accepted_it(recording: Recording):
     """Only simulator logs are checked: the others deliberately give old rules fields that they ignore."""
     accepted = [
@@ -112,6 +141,13 @@ def test_fact_with_a_different_value_or_encoding_is_reported(
     facts = short_log.steps[3].result.facts
     facts[0] = msgspec.Raw(bytes(facts[0]).replace(current, recorded))
     assert report in first_difference(short_log)
+
+
+def test_the_rare_scenarios_run_under_the_newest_rules():
+    """Otherwise only the recording of a release would run them."""
+    logs = list(rules_sources.rare_logs(NEWEST_RULES))
+    assert len(logs) >= len(rules_sources.RARE_SCENARIOS)
+    assert all(len(write_rules.recorded_log(log).steps) == len(log.records) for log in logs)
 
 
 def test_the_writer_never_overwrites_a_recording(tmp_path: Path):

@@ -120,7 +120,7 @@ class Sale:
         return order if ticket_number is None else judgement.facts[1].registration.id
 
     def ticket_number(self, order: str, index: int = 0) -> int:
-        return self[order].tickets[index].number
+        return self[order].items[index].number
 
     def expire(self, order: str) -> None:
         self.partition.now_ms = max(self.partition.now_ms, self[order].hold_deadline_ms)
