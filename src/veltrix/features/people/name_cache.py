@@ -181,10 +181,13 @@ class NameCache:
     async def _names_in(self, order: Registration, data: PersonalData) -> tuple[NameInOrder, ...]:
         """Return the order's contact, attendees and former holders."""
         tickets = dict[tuple[str, str], list[int]]()
-        if data.person is not None:
-            tickets[data.person.name, data.person.email] = []
+        contact = data.person
+        if contact is not None:
+            tickets[contact.name, contact.email] = []
         for index, ticket in order.indexed(order.tickets(with_ended=True)):
             if holder := holder_of(data, index, ticket):
+                if contact and not holder.email and holder.name.casefold() == contact.name.casefold():
+                    holder = contact  # the buyer repeated their own name on the ticket
                 tickets.setdefault((holder.name, holder.email or ""), []).append(ticket.number)
         if order.former_holders:
             payloads = [former.payload for former in order.former_holders]

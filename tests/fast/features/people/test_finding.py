@@ -40,6 +40,15 @@ async def test_a_person_is_listed_once_with_all_orders_and_the_latest_event_firs
         assert (by_other_name["name"], by_other_name["orders"]) == ("A. Byron", 2)
 
 
+async def test_a_buyer_who_repeats_their_name_on_a_ticket_is_found_once():
+    async with running_platform() as platform:
+        for spelling in ("Ada", "ADA"):
+            order = await place_order(platform, await platform.open_event(), seats=[ticket_for(spelling)])
+        for text in ("ada", order["seats"][0]["ticket"]):
+            (person,) = (await list_people(platform, text))["items"]
+            assert (person["email"], person["orders"]) == ("ada@example.org", 2)
+
+
 async def test_a_search_matches_the_beginnings_of_words():
     async with running_platform() as platform:
         event = await platform.open_event()
