@@ -65,12 +65,13 @@ class CertificateOperations:
         problems=(*REGISTRATION_READ_ERRORS, "not_found"),
     )
     async def download(self, request: HttpRequest, query: Query, access: RegistrationAccess) -> Sendable:
-        event, language = access.cached_event.event, request.language
+        event = access.cached_event.event
+        design = (await self._designs.find(event)).certificates
+        language = await self._layouts.certificate_language(event, design, request.language)
         numbers = await certified_tickets(self._designs, access)
         people = await self._people.load_tickets(access.cached_event, access.registration, numbers, language)
         if not people:
             raise Problem("not_found")
-        design = (await self._designs.find(event)).certificates
         data = await self._layouts.certificates(event, design, parse_paper(query), language)
         rendering = render_pdf(self._isolation, "certificates", data | {"people": people})
         return pdf_response(await cancel_on_disconnect(request, rendering), f"{event.spec.slug}-certificates")

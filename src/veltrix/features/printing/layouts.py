@@ -11,9 +11,9 @@ from veltrix.domain.events.event import Event, EventSpec
 from veltrix.features.organizers.images import ImageOperations
 from veltrix.features.printing.designs import BadgeDesign, CertificateDesign, ListDesign
 from veltrix.features.printing.labels import LabelSheet
-from veltrix.formats.formatting.formats import format_day, format_event_span
+from veltrix.formats.formatting.formats import format_day, format_event_span, language_of, written_languages
 from veltrix.formats.formatting.sanitizing import sanitize_multiline
-from veltrix.formats.texts import texts
+from veltrix.formats.texts import CONSOLE_LANGUAGES, texts
 from veltrix.foundation.records.brandings import BrandingStore
 
 
@@ -37,6 +37,14 @@ class PrintLayouts:
             "skip": 0,
             "logo": await self._load_logo(event) if design.logo else None,
         }
+
+    async def certificate_language(self, event: Event, design: CertificateDesign, preferred: str) -> str:
+        """Choose among the organizer's languages. An organizer's own text is in the event's language."""
+        branding = await self._brandings.find(event.organizer, event.id)
+        offered = written_languages(branding.languages, event.spec.languages)
+        translated = [language for language in offered if language in CONSOLE_LANGUAGES]
+        of_event = event.spec.title.default
+        return language_of(of_event if design.text else preferred, of_event, among=translated or (preferred,))
 
     async def certificates(
         self, event: Event, design: CertificateDesign, paper: str, language: str

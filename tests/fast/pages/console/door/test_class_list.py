@@ -209,6 +209,32 @@ async def test_attendees_download_released_certificates_for_enough_days():
         assert default["min_days"] == 2 and "released" not in default
 
 
+@pytest.mark.parametrize(
+    ("languages", "own_text", "heading"),
+    [
+        (["de"], "", "Teilnahmebestätigung"),
+        (["de", "en"], "", "Certificate of attendance"),
+        (["de", "en"], "{name} war dabei.", "Teilnahmebestätigung"),
+    ],
+)
+async def test_a_downloaded_certificate_is_in_one_language_that_the_organizer_offers(
+    languages, own_text, heading
+):
+    async with running_course() as (platform, sign_in, event, (ada, _)):
+        api, path = platform.organizer, f"/v1/events/{event}"
+        await tick(await sign_in(), event, "day-1", n1=True)
+        title = {"default": "de", "values": {"de": "Kurs", "en": None}}
+        design = {"certificates": {"released": True, "text": own_text}}
+        assert (await api.put("/v1/branding", json={"name": "Acme", "languages": languages})).is_success
+        assert (await api.patch(path, json={"title": title})).is_success
+        assert (await api.put(f"{path}/print-design", json=design)).is_success
+        download = await platform.public.get(
+            f"/v1/registrations/{ada['link']}/certificates", headers={"accept-language": "en-US"}
+        )
+        (page,) = pages_of(download)
+        assert heading in text_of(page).replace("\N{SOFT HYPHEN}", "")
+
+
 async def test_certificates_are_not_released_under_pinned_rules():
     async with running_console(rules_version=15) as (platform, _, _):
         path = f"/v1/events/{await platform.open_event()}/print-design"
