@@ -353,6 +353,7 @@ class PersonalDataExportOperations:
                     email=ticket_out.attendee.email,
                     answers=ticket_out.answers or {},
                     seat=ticket_out.seat,
+                    check_ins=ticket_out.check_ins,
                 )
 
     async def _export_person(

@@ -17,7 +17,12 @@ from veltrix.formats.encoding.encryption import Answer as FormAnswer
 from veltrix.formats.encoding.encryption import Person
 from veltrix.formats.encoding.schema_names import published_as
 from veltrix.foundation.schemas.registration_requests import Buyer
-from veltrix.foundation.schemas.registration_responses import Price, RegistrationOut, format_timestamp
+from veltrix.foundation.schemas.registration_responses import (
+    CheckInsOut,
+    Price,
+    RegistrationOut,
+    format_timestamp,
+)
 from veltrix.ports.notification.settings import Suppression
 
 
@@ -91,6 +96,7 @@ class KeptTicket(msgspec.Struct):
     email: str | None
     answers: dict[str, FormAnswer]
     seat: str | msgspec.UnsetType = msgspec.field(default=msgspec.UNSET, name="spot")
+    check_ins: list[CheckInsOut] | UnsetType = UNSET
 
 
 class KeptNote(msgspec.Struct):

@@ -17,6 +17,7 @@ from markupsafe import Markup
 from veltrix.domain.events.event import QuestionKind
 from veltrix.features.invoices.operations import InvoiceOut
 from veltrix.features.privacy.erasures import RefundsDue
+from veltrix.features.privacy.export_schemas import KeptTicket
 from veltrix.features.registrations.consents import agreed_label
 from veltrix.features.registrations.metadata import organizers_metadata
 from veltrix.formats.encoding.encryption import Answer
@@ -88,18 +89,27 @@ def answers_of(
     """
     consents = {consent.key: consent for consent in order.consents or ()}
     registration = order.registration if isinstance(order, RegistrationView) else order
-    file_url_prefix = f"/console/events/{event.id}/answer-files/{registration.id}?seat="
     answers = {
         0: [
             *_format_answers(
-                visitor, event, order.answers or {}, consents, position=0, file_url=file_url_prefix
+                visitor,
+                event,
+                order.answers or {},
+                consents,
+                position=0,
+                file_url=_file_url(event, registration.id),
             ),
             *_format_metadata(visitor, registration, without),
         ]
     }
     for position, ticket in enumerate(registration.items, 1):
         answers[ticket.number] = _format_answers(
-            visitor, event, ticket.answers or {}, consents, position, f"{file_url_prefix}{ticket.number}"
+            visitor,
+            event,
+            ticket.answers or {},
+            consents,
+            position,
+            _file_url(event, registration.id, ticket.number),
         )
     question_labels = {question.key: text_of(question.label, visitor) for question in event.form.questions}
     # Only the detailed `RegistrationView` says which answers are missing.
@@ -109,6 +119,16 @@ def answers_of(
         label = question_labels.get(missing.question, missing.question)
         answers[missing.ticket_number or 0].append((label, visitor.text["person"]["answer_missing"]))
     return answers
+
+
+def guest_answers(visitor: Visitor, event: EventOut, ticket: KeptTicket) -> QuestionAnswerPairs:
+    """Return the answers of a person's ticket in somebody else's order."""
+    file_url = _file_url(event, ticket.registration, ticket.number)
+    return _format_answers(visitor, event, ticket.answers, consents={}, position=0, file_url=file_url)
+
+
+def _file_url(event: EventOut, order_id: str, ticket_number: int | None = None) -> str:
+    return f"/console/events/{event.id}/answer-files/{order_id}?seat={ticket_number or ''}"
 
 
 def _format_answers(

@@ -12,7 +12,7 @@ from veltrix.foundation.web.requests import Sendable
 from veltrix.pages.console.common.events import read_event, ticket_type_titles
 from veltrix.pages.console.common.pages import Fields, PageGroup, Visitor, console_page
 from veltrix.pages.console.common.seats import seat_labels
-from veltrix.pages.console.people.answers_view import QuestionAnswerPairs, answers_of
+from veltrix.pages.console.people.answers_view import QuestionAnswerPairs, answers_of, guest_answers
 from veltrix.pages.console.people.order import api_path
 from veltrix.pages.console.people.privacy_scope import other_events_notice
 from veltrix.ports.access import Scope
@@ -70,6 +70,8 @@ async def _copy_of_data(visitor: Visitor, path: str, query: Fields, event: Event
 async def _event_data(visitor: Visitor, export: KeptEvent) -> EventData:
     event = await visitor.api.read(EventOut, f"/v1/events/{export.event}")
     answers = {order.id: answers_of(visitor, event, order) for order in export.registrations}
+    for ticket in export.tickets:
+        answers.setdefault(ticket.registration, {})[ticket.number] = guest_answers(visitor, event, ticket)
     seats = seat_labels(
         visitor, [*export.tickets, *(ticket for order in export.registrations for ticket in order.items)]
     )

@@ -5,6 +5,7 @@ import re
 from html import unescape
 
 from tests.support.console.browsing import running_console, submit_without_confirming
+from tests.support.invoices.business import ADDRESS, SELLER, TAXED_EVENT, request_invoice
 from tests.support.people import PAID, found_names, place_order, ticket_for
 from tests.support.person_records import Lockers, install_lockers
 from tests.support.series.series import create_weekly_series, fetch_dates
@@ -153,3 +154,35 @@ async def test_the_copy_names_the_event_and_the_direction_of_each_payment():
             "Payment",
             "Refund",
         ]
+
+
+async def test_the_copy_has_the_address_of_an_invoice():
+    async with running_console() as (platform, _, sign_in):
+        assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).is_success
+        order = await place_order(platform, await platform.open_event(**TAXED_EVENT))
+        await request_invoice(platform, order["id"], ADDRESS)
+        copy = await (await sign_in()).open(f"/console/people/person/data?{ADA}")
+        assert [value for value in ADDRESS.values() if value not in unescape(copy)] == []
+
+
+async def test_the_copy_of_a_buyer_and_of_a_guest_has_their_own_answers_and_every_check_in():
+    async with running_console() as (platform, _, sign_in):
+        question = {"key": "diet", "label": "Diet", "kind": "text", "scope": "seat"}
+        rooms = [{"key": key, "title": key} for key in ("hall", "lab")]
+        event = await platform.open_event(form={"version": 1, "questions": [question]}, check_in_lists=rooms)
+        tickets = [
+            {"category": "std", "answers": {"diet": "No nuts"}},
+            ticket_for("Bo", "bo@example.org") | {"answers": {"diet": "No milk"}},
+        ]
+        order = await place_order(platform, event, seats=tickets)
+        for room in rooms:
+            for ticket in (await platform.ledger.registration(order["id"])).tickets():
+                code = platform.signer.ticket_code(event, ticket.number, ticket.holder)
+                scan = {"ticket": code, "scan_id": f"{room['key']}-{code}", "list": room["key"]}
+                assert (await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)).is_success
+            await asyncio.sleep(120)
+        owner = await sign_in()
+        guest = await owner.open("/console/people/person/data?email=bo%40example.org")
+        assert (guest.count("checked in"), "Diet: No milk" in guest, "No nuts" in guest) == (2, True, False)
+        buyer = await owner.open(f"/console/people/person/data?{ADA}")
+        assert (buyer.count("checked in"), "Diet: No nuts" in buyer) == (4, True)
