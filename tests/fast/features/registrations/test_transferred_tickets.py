@@ -18,6 +18,7 @@ from tests.support.rescheduling import (
     settle,
 )
 from tests.support.site.order_page import fetch_page_text
+from tests.support.slots import programme_item
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
@@ -199,6 +200,16 @@ async def test_the_givers_page_and_mails_name_the_ticket_that_the_money_is_for()
             assert sentence in (await mails_after(harness, undo))["ada"]
         sent = await mails_after(harness, act(event, bob, "payments", amount_minor=3000, source="transfer"))
         assert "Ticket 2 · Front row" in sent["ada"]
+
+
+async def test_the_givers_page_does_not_name_the_events_start_for_a_ticket_with_a_later_slot():
+    async with event_with_mail(**GALA, programme=[programme_item("train", "19:00", "std")]) as harness:
+        platform = harness.platform
+        tickets = (TICKET | {"slot": "train/2"}, TICKET | {"slot": "train/3"})
+        ada = await buy(EventClient(platform, harness.event), *tickets)
+        await pass_on(platform, ada["link"], 2)
+        passed_on = (await fetch_page_text(platform, f"/r/{ada['link']}")).partition("What you passed on")[2]
+        assert "October" in passed_on and "19:00" not in passed_on
 
 
 async def test_the_giver_is_told_which_transferred_ticket_was_cancelled():

@@ -15,7 +15,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Account, Handover
-from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.money.bookings import shared_deadline_ms
 from veltrix.domain.money.orders import order_of, transferred_registration_ids
 from veltrix.domain.money.returns import donated_funds
@@ -125,6 +125,13 @@ def current_events(parts: Sequence[OrderPart]) -> list[Event]:
     return list(events.values())
 
 
+def _date_label(spec: EventSpec, fmt: Formatter) -> str:
+    """Omit the time of day if tickets have their own times, which their labels name."""
+    if spec.has_own_schedules:
+        return fmt.days(spec.starts_ms(), spec.ends_ms(), spec.time_zone, weekday=True)
+    return fmt.when(spec.starts_ms(), spec.time_zone)
+
+
 def transferred_view(
     access: RegistrationAccess, parts: Sequence[OrderPart], fmt: Formatter
 ) -> PaymentView | None:
@@ -151,7 +158,7 @@ def transferred_view(
     if view is None:
         return None
     events = [event for event in current_events(parts) if not event.spec.sells_passes]
-    dates = tuple(fmt.when(event.spec.starts_ms(), event.spec.time_zone) for event in events)
+    dates = tuple(_date_label(event.spec, fmt) for event in events)
     view = view._replace(dates=dates)
     order = access.registration
     if access.order == order_of(order) and not order.former_holders:
