@@ -233,12 +233,15 @@ def _money_form(visitor: Visitor, order: Order, action: str, fields: Fields) -> 
     balance = order.payment
     currency = balance.currency if balance else order.event.ticket_types[0].price.currency
     refund_owed_minor = unsent_refund_minor(balance) if balance else 0
+    payments = (balance.money or ()) if balance else ()
+    received = [payment for payment in payments if payment.reference == fields.get("payment")]
     if action == "give_back":
         selected = [payment for payment in order.online if payment.id == fields.get("payment")]
         remaining_minor = sum(refundable_minor(order, payment) for payment in selected)
-        # Suggest what is owed, as far as this online payment covers it. If nothing is owed, suggest all that
-        # remains of the payment.
-        suggested_minor = min(refund_owed_minor, remaining_minor) or remaining_minor
+        # Suggest the payment's share of what is owed, or else as much of that as it covers. If nothing is
+        # owed, suggest all that remains of the payment.
+        share_minor = sum(payment.give_back_minor or 0 for payment in received) or remaining_minor
+        suggested_minor = min(share_minor, refund_owed_minor, remaining_minor) or remaining_minor
     elif fields.get("refund"):
         suggested_minor = refund_owed_minor
     else:
@@ -251,9 +254,6 @@ def _money_form(visitor: Visitor, order: Order, action: str, fields: Fields) -> 
         else "",
         "source": "at_door" if balance and balance.method == "at_door" else "transfer",
     }
-    payments = (balance.money or ()) if balance else ()
     # `of_giver` marks a payment by a previous holder, who has since transferred the ticket.
-    is_from_previous_holder = any(
-        payment.of_giver for payment in payments if payment.reference == fields.get("payment")
-    )
+    is_from_previous_holder = any(payment.of_giver for payment in received)
     return initial, {"currency": currency, "was_passed_on": is_from_previous_holder}

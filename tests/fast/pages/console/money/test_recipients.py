@@ -77,3 +77,16 @@ async def test_the_dialog_names_and_counts_who_gets_a_mail(form, case):
         title = owner.confirmation.partition("?")[0]
         assert {f"{name.lower()}@example.org" for name in re.findall("Ada|Bob", title)} == recipients
         assert int(re.search(r"(\d) (person gets|people get)", owner.confirmation)[1]) == len(recipients)
+
+
+@in_simulated_time
+async def test_an_online_refund_suggests_only_its_payers_share():
+    async with restorable_shop(categories=TICKET_TYPES, refund_steps=[]) as shop:
+        ada = await shop.buy("Ada", tickets=2)
+        path = f"/v1/registrations/{ada.id}"
+        await shop.post(f"{path}/transfer", contact=order_body("Bob")["contact"])
+        await shop.post(f"{path}/addons", seat=2, category="meal")
+        await shop.post(f"{path}/payments", amount_minor=1000, source="at_door")
+        await shop.post(f"{path}/cancel", seat=2)
+        dialog = await shop.console(f"/people/{ada.id}?open=give_back&payment={ada.payment}")
+        assert re.search(r'name="amount"[^>]*value="([\d.]+)"', dialog)[1] == "25.00"
