@@ -69,6 +69,8 @@ _FRAME = re.compile(r"AMOUNT\(0\)|<(td|path) .*")
 _SUMMARY_ENTRY = re.compile(r"\d (more tickets?|tickets? fewer)")
 _ENTRY_WITHOUT_TICKETS = re.compile(r"(?m)^(?:.*\n|<p .*>)0 more tickets · (−?€[\d,]+\.\d\d).*\n")
 """An event in a daily summary, as text or as HTML, whose sales have changed although its tickets have not."""
+_SALES_OF_ENTRY = re.compile(r" · (−?€[\d,]+\.\d\d)(?= · )")
+"""An entry names the change in sales unless that is zero, as for a used ticket of a cancelled event."""
 _COUNT_OF_ROWS = re.compile(r"Everybody · \d+ found")
 _TICKET_NUMBER = re.compile(
     r"(seat[=-]|add=|(?:seat|add|s\d+\.key) value=|ticket[s/-]+|(?:with|spot|came)\."
@@ -206,6 +208,7 @@ class _FilteredOutputs(Outputs):
             complete_text = text.get_content()
             for part in (text, page):
                 content = _ENTRY_WITHOUT_TICKETS.sub(_unless_donations, part.get_content())
+                content = _SALES_OF_ENTRY.sub(_unless_donations, content)
                 part.set_content(content, subtype=part.get_content_subtype())
             if _SUMMARY_ENTRY.search(complete_text) and not _SUMMARY_ENTRY.search(text.get_content()):
                 self.hide(mail.notice)
@@ -425,6 +428,12 @@ MAY_DIFFER = (
         r".*: mail to .*",
         before=MISSING,
         today=lambda line: bool(re.fullmatch(r"(Total|Paid)?(: )?(AMOUNT\(\d+\))?", str(line))),
+    ),
+    ExpectedChange(
+        "A fee is only a part of the total if a donation stays with a cancelled event.",
+        r".*: mail to .*",
+        before=lambda line: str(line).partition(":")[0] == "Retained",
+        today=lambda line: str(line).partition(":")[0] == "Including a fee of",
     ),
     ExpectedChange("Donors hear of a new date.", r".*/postpone-impact\b.*", "body.people"),
     ExpectedChange("Bulk actions include donors' orders.", r".*/actions\b.*", r"body\.Bulk action\[\]"),

@@ -46,6 +46,7 @@ TWINS = {
             819013296,
             639879304,
             854270465,
+            527089014,
         ),
         donation.MAY_DIFFER,
         donation.WithoutDonations,
