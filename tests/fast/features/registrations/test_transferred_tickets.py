@@ -76,6 +76,17 @@ async def test_the_buyer_gets_the_promised_refund_for_a_table_and_its_guest_is_t
         assert (await event.read(ada))["payment"]["refund_minor"] == 10_000
 
 
+async def test_a_buyer_who_returns_the_rest_is_not_told_that_the_transferred_ticket_is_invalid():
+    async with event_with_mail(**GALA) as harness:
+        event = EventClient(harness.platform, harness.event)
+        ada = await buy(event, TICKET, TICKET)
+        bob = await pass_on(harness.platform, ada["link"], 2)
+        await settle()
+        mail = (await mails_after(harness, event.cancel_as_attendee(ada)))["ada"]
+        assert (await read(harness.platform, bob))["status"] == "confirmed"
+        assert "Your order is cancelled" in mail and "no longer valid" not in mail
+
+
 async def test_the_smallest_group_of_a_private_slot_does_not_void_a_promised_refund():
     async with event_with_mail(**ROOMS) as harness:
         event = EventClient(harness.platform, harness.event)

@@ -165,6 +165,8 @@ class Variant(NamedTuple):
     """After a transfer, the position and the kind of each ticket that a mail about money concerns."""
     is_cancelled_since: bool = False
     """Whether those tickets were cancelled after the recipient had transferred them."""
+    has_split: bool = False
+    """Whether the cancelled order had tickets that were transferred to orders of their own, which stay."""
     renews_group_code: bool = False
     """Whether the transferred ticket may have had the only code that was mailed for its group."""
     needs_slot: bool = False
@@ -416,6 +418,7 @@ class PreparedTemplate:
             "visit_back": variant.is_visit_returned,
             "with_others": variant.is_part_of_booking,
             "transferred": variant.transferred,
+            "has_split": variant.has_split,
             "has_own_money": variant.has_own_money,
             "may_take_other": spec.series is not None
             and not variant.is_attendee

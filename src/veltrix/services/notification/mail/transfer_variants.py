@@ -22,6 +22,8 @@ def with_transfers(variant: Variant, data: NoticeData) -> Variant:
         return variant._replace(renews_group_code=is_in_group)
     if variant.kind is NoticeKind.HANDED_OVER and giver is not None:
         variant = variant._replace(has_own_money=_has_own_money(order, giver.order))
+    if variant.kind is NoticeKind.CANCELLED and not variant.is_attendee:
+        variant = variant._replace(has_split=_has_split(order))
     is_about_money = variant.kind.spec.layout.ended is None
     if not is_about_money or variant.is_attendee or not (giver or _has_split(order)):
         return variant
