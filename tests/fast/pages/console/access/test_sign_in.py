@@ -182,6 +182,13 @@ async def test_members_see_only_their_organizers_events():
         assert stranger.page.status_code == 404
 
 
+async def test_a_page_beyond_a_members_role_names_the_role_as_a_cause():
+    async with running_console() as (_, _, sign_in):
+        member = await sign_in(Role.DOOR)
+        text = await member.open("/console/reports")
+        assert member.page.status_code == 403 and "Your role" in text
+
+
 async def test_only_owners_manage_the_team():
     async with running_console() as (platform, sign_ins, sign_in):
         owner, manager = await sign_in(), await sign_in(Role.MANAGER)

@@ -330,6 +330,33 @@ async def test_one_code_admits_the_rest_of_its_group(tab, is_offline):
         assert all(ticket["checked_in_at"] for ticket in order["seats"])
 
 
+async def test_the_note_about_a_buyer_without_a_ticket_ends_with_its_search(tab):
+    async with running_console() as (platform, _, _), served(platform) as url:
+        event = await platform.open_event()
+        order = (await platform.register(event, order_body("Petra"))).json()
+        assert (await platform.public.post(f"/v1/registrations/{order['link']}/cancel", json={})).is_success
+        await platform.register(event)
+        link = (await platform.organizer.post(f"/v1/events/{event}/doors", json={})).json()["url"]
+        await tab.emulate(width=320, dark=False, language="en")
+        await tab.open(url + link[link.index("/door/") :])
+        await tab.fill({"Your name": "Tom"})
+        await tab.follow("Start")
+        await wait_on_page(tab, "document.body.innerText.includes('0 of 1')")
+        found = "document.querySelector('[data-part=found]').textContent"
+
+        async def search(text):
+            await tab.run(
+                f"{{ const input = document.querySelector('[data-part=input]'); input.value = '{text}';"
+                " input.dispatchEvent(new Event('input')); }"
+            )
+
+        await search("petra")
+        await wait_on_page(tab, f"{found}.includes('Petra')")
+        note = await tab.run(found)
+        await search("walter")
+        assert (note, await tab.run(found)) == ("Petra no longer has a valid ticket.", "")
+
+
 async def test_children_are_found_by_the_buyers_name_and_admitted_after_one_scan(tab):
     """Both work offline, and although another guest has the buyer's last name."""
     async with running_console() as (platform, _, _), served(platform) as url:

@@ -499,10 +499,6 @@ async function findAddress(text) {
     if (!answer.registrations.length || input.value.trim() !== text) return;
     gone = answer.gone ?? {};
     drawFound(text, withBuyers(text, list.of(answer.registrations)));
-    // Somebody is found by a name that no ticket has: say what became of theirs.
-    const names = Object.values(gone).map((name) => fill(texts.no_ticket, { name }));
-    part("found").prepend(...names.map((each) => element("li", each)));
-    if (names.length) part("nobody").hidden = true;
   } catch {
     // without a network, people are found by name
   }
@@ -539,13 +535,15 @@ function drawFound(text, found) {
     tickets.map((ticket) => [ticket.seat, list.refusal(ticket, chosen, now)])
   );
   const more = found.flat().map((ticket) => [hints[ticket.seat], ticket.due_minor, ticket.cash_minor]);
-  const drawn = JSON.stringify([chosen?.key, states, more]);
+  // Somebody is found by a name that no ticket has: say what became of theirs.
+  const notes = Object.values(gone).map((name) => fill(texts.no_ticket, { name }));
+  const drawn = JSON.stringify([chosen?.key, states, more, notes]);
   if (drawn !== part("found").dataset.drawn) {
-    part("found").replaceChildren(...found.map(row));
+    part("found").replaceChildren(...notes.map((note) => element("li", note)), ...found.map(row));
     tellApart(text, found);
   }
   part("found").dataset.drawn = drawn;
-  part("nobody").hidden = text.length < 2 || found.length > 0 || Boolean(readScan(text)) ||
+  part("nobody").hidden = text.length < 2 || notes.length + found.length > 0 || Boolean(readScan(text)) ||
     /^(https?:|t1)/i.test(text);
 }
 
