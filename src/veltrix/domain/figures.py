@@ -119,6 +119,10 @@ def figures_by_item(event: Event, registration: Registration) -> dict[int, Figur
     if registration.payment is not UNSET or registration.has_price():
         account = account_of(event.spec, registration).without_test_payments()
         _add_money(by_item, event, registration, account)
+        if event.status is EventStatus.CANCELLED:  # an unpaid donation is no longer due
+            for donation in registration.donations():
+                if donation.number in by_item and not by_item[donation.number].sales_minor:
+                    by_item[donation.number].extras = 0
     return dict(by_item)
 
 
