@@ -143,6 +143,7 @@ def test_fact_with_a_different_value_or_encoding_is_reported(
     assert report in first_difference(short_log)
 
 
+@pytest.mark.extended
 def test_the_rare_scenarios_run_under_the_newest_rules():
     """Otherwise only the recording of a release would run them."""
     logs = list(rules_sources.rare_logs(NEWEST_RULES))
