@@ -164,6 +164,14 @@ def early_ends(partition: Partition) -> None:
         sale.submit(commands.RefundDay(paid, "day-3"), actor=Actor.SYSTEM)
 
 
+def change_after_moved_day(partition: Partition) -> None:
+    """Change a course whose moved day remembers its planned start."""
+    sale = Sale(partition, days=DAYS, ends_local=DAYS[-1].ends_local)
+    sale.order(payment=AT_DOOR)
+    sale.submit(commands.MoveDay("day-3", "2027-05-04T10:00", "2027-05-04T18:00"))
+    sale.change(venue=sale.partition.event(sale.event).spec.title)
+
+
 SCENARIOS = (
     invalid_options,
     reversed_chargebacks,

@@ -61,6 +61,7 @@ RARE_SCENARIOS: Final = {
     rare_orders.recovered_payments: 14,
     rare_orders.booking_invoices: 14,
     rare_orders.early_ends: 16,
+    rare_orders.change_after_moved_day: 16,
     **dict.fromkeys(rare_changes.SCENARIOS, rare_changes.FIRST_RULES),
 }
 """Each scenario with its first rules version."""
