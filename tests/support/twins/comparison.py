@@ -29,9 +29,10 @@ _MASKS = {
 }
 _FORM_TOKEN = re.compile(rb' value="[0-9a-f]{32}"')
 _SORTED_BY_TIME = re.compile(
-    r".*: GET (/v1/(audit-log|changes|facts|notices|registrations/\w+/history)|/console/(changes|webhooks))\b"
+    r".*: GET (/v1/(audit-log|changes|facts|notices|registrations/\w+/history)|/console/(changes|webhooks)"
+    r"|/(v1|console)/events/\w+/payments|/console/events/\w+/people/reg_\w+ .* body\.History)\b"
 )
-"""These lists merge concurrent work by its timestamps, so their order does not count."""
+"""These lists merge concurrent work, such as refunds of two payments, so their order does not count."""
 
 
 class _Masks(Transcript):
@@ -101,7 +102,7 @@ def _changes(label: str, field: str, first: Any, second: Any) -> Iterator[Differ
             inner = f"{field}.{name}".lstrip(".")
             yield from _changes(label, inner, first.get(name, MISSING), second.get(name, MISSING))
     elif isinstance(first, list) and isinstance(second, list):
-        if _SORTED_BY_TIME.match(label):
+        if _SORTED_BY_TIME.match(f"{label} {field}"):
             first, second = sorted(first, key=repr), sorted(second, key=repr)
         matcher = SequenceMatcher(None, list(map(repr, first)), list(map(repr, second)), autojunk=False)
         for _, start, end, other_start, other_end in matcher.get_opcodes():
