@@ -9,7 +9,15 @@ import pytest
 
 from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
 from veltrix.domain.accounts.account import MoneySource
-from veltrix.domain.commands import Actor, Cancel, RecordPayment, Register, ReversePayment, Transfer
+from veltrix.domain.commands import (
+    Actor,
+    Cancel,
+    RecordDispute,
+    RecordPayment,
+    Register,
+    ReversePayment,
+    Transfer,
+)
 from veltrix.domain.events.event import PaymentTerms, Waitlist
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.limits import NEWEST_RULES
@@ -182,6 +190,22 @@ def test_a_waiver_leaves_no_empty_donation_beside_a_ticket(type_keys, paid_minor
     order = Order(*type_keys)
     order.pay(paid_minor, accept_less=True)
     assert (order.active_types(), order.stored.account.due_minor()) == (active_types, 0)
+
+
+@pytest.mark.parametrize(("rules", "payments"), [(NEWEST_RULES, ["card"]), (EARLIER_RULES, [])])
+def test_undoing_a_payment_keeps_a_previous_holders_disputed_payment(rules, payments):
+    order = Order("std", "std", rules=rules)
+    order.pay(8_000, reference="card")
+    bobs = order.partition.registration(order.pass_on(2).subject)
+    for command in (
+        RecordDispute(bobs.id, bobs.account.payments[0].id, 8_000, 4_000, is_lost=True),
+        RecordPayment(bobs.id, "bob", 1_000),
+        ReversePayment(bobs.id, "bob", 1_000, MoneySource.AT_DOOR),
+    ):
+        assert order.partition.submit(command, order.event).decision.refusal is None
+    assert [
+        payment.reference for payment in order.partition.registration(bobs.id).account.payments
+    ] == payments
 
 
 def test_an_undone_payment_stays_with_the_payer_when_a_ticket_is_passed_on_again():

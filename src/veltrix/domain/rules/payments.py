@@ -250,7 +250,7 @@ def reverse_payment(context: Context, body: ReversePayment) -> StepResult:
         if stays_with_payer and payment.payer != books.order:
             books.others_reversed_minor += part.amount_minor
         books.payments[payment.id] = replace(payment, arrived_minor=payment.arrived_minor - part.amount_minor)
-    _forget_unused_payments(books)
+    _forget_unused_payments(context, books)
     if body.accept_less and context.event.status is not EventStatus.CANCELLED:
         after.account = books.account()
         _waive_rest(context, after)
@@ -262,9 +262,11 @@ def reverse_payment(context: Context, body: ReversePayment) -> StepResult:
     return tag_with_device(body.device, accepted(fact))
 
 
-def _forget_unused_payments(books: Bookkeeper) -> None:
+def _forget_unused_payments(context: Context, books: Bookkeeper) -> None:
     """Drop the payments that were reversed completely, unless funds, refunds or disputes refer to them."""
-    used = {position.payment for position in books.funds} | books.disputes.keys()
+    used = {position.payment for position in books.funds}
+    if context.has(Fix.MONEY_STAYS_WITH_PAYER):
+        used.update(books.disputes)
     used.update(part.payment for refund in books.refunds.values() for part in refund.parts)
     books.payments = {
         key: payment for key, payment in books.payments.items() if key in used or payment.arrived_minor
