@@ -273,6 +273,7 @@ class Fix(Enum):
     MONEY_STAYS_WITH_PAYER = 16, "donations and debts that stay with the payer after a transfer"
     RETURNS_AFTER_TRANSFER = 16, "returns of groups in which a seat was transferred"
     WAIVER_LOWERS_DONATIONS = 16, "waivers that lower donations first"
+    DONATION_PAYS_NO_FEE = 16, "cancellations in which tickets and donations retain only their own money"
     POSTPONEMENT_IN_XML = 16, "electronic invoices that name a postponed event's planned date"
     DAYS_KEEP_PLAN = 16, "moved days that remember their planned start"
     LATE_WITHDRAWALS = 16, "withdrawing a consent after its event was cancelled"

@@ -465,7 +465,7 @@ def if_cancelled(
     after = _settled_copy(event, registration)
     store_account_fixes(NEWEST_RULES, after)
     verdict = judge_return(event.spec, registration, ticket, now_ms, by, rules)
-    apply_return(event, registration, after, verdict)
+    apply_return(event, registration, after, verdict, rules)
     settle(event, after)
     return after
 

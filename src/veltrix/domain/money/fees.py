@@ -36,6 +36,7 @@ from veltrix.domain.money.repricing import reprice_after_return
 from veltrix.domain.money.returns import (
     ReturnedBy,
     ReturnVerdict,
+    donated_funds,
     donations_of_others,
     is_confirmed_ticket,
     used_items,
@@ -53,7 +54,9 @@ from veltrix.domain.slots.schedule import (
 from veltrix.domain.values import replace
 
 
-def apply_return(event: Event, before: Registration, after: Registration, verdict: ReturnVerdict) -> set[int]:
+def apply_return(
+    event: Event, before: Registration, after: Registration, verdict: ReturnVerdict, rules: int
+) -> set[int]:
     """Cancel the verdict's items, and set their fees or promised refunds. The last item ends the order.
 
     Returns the numbers of the items to which the refund terms were applied.
@@ -68,7 +71,7 @@ def apply_return(event: Event, before: Registration, after: Registration, verdic
     # The terms apply neither to cancelled times nor to items that are left to the organizer (`unpromised`).
     numbers = _waive_fees_for_cancelled_times(event, before, after, numbers).difference(verdict.unpromised)
     if verdict.by is not ReturnedBy.ORGANIZER:
-        _charge_cancellation_fees(event, before, after, numbers, verdict.percents)
+        _charge_cancellation_fees(event, before, after, numbers, verdict.percents, rules)
     elif before.payment:
         _promise_refunds(after, numbers, verdict.percents)
     return numbers
@@ -90,7 +93,12 @@ def _waive_fees_for_cancelled_times(
 
 
 def _charge_cancellation_fees(
-    event: Event, before: Registration, after: Registration, numbers: Set[int], percents: Mapping[int, int]
+    event: Event,
+    before: Registration,
+    after: Registration,
+    numbers: Set[int],
+    percents: Mapping[int, int],
+    rules: int,
 ) -> None:
     """Charge the fees of the refund terms for tickets that their holder cancels. Without terms, the organizer
     decides later. The other tickets may lose a quantity discount."""
@@ -101,13 +109,21 @@ def _charge_cancellation_fees(
     cancelled = [ticket for ticket in before.items if ticket.number in numbers and ticket.price_minor]
     # First find out how much would be refunded without fees. The fees can take at most that amount.
     set_fees(after, {ticket.number: 0 for ticket in cancelled})
-    available_minor = _released_minor(event, after)
+    released_minor = _released_minor(event, after)
+    # A donation's money pays no ticket's fee, and a ticket's money pays no donation.
+    are_apart = rules >= Fix.DONATION_PAYS_NO_FEE.since
+    donations = [item for item in cancelled if item.donation and are_apart]
+    tickets = [item for item in cancelled if item not in donations]
+    paid_minor = sum(part.amount_minor for part in donated_funds(before) if part.ticket_number in numbers)
+    donated_minor = min(released_minor, paid_minor) if donations else 0
     fees = {}
-    for ticket in cancelled:
-        if is_confirmed_ticket(before, ticket):
-            fee_minor = ticket.price_minor - ticket_refund_minor(ticket, percents[ticket.number])
-            fees[ticket.number] = min(available_minor, fee_minor)
-            available_minor -= fees[ticket.number]
+    for items, limit_minor in ((donations, donated_minor), (tickets, released_minor - donated_minor)):
+        available_minor = limit_minor
+        for item in items:
+            if is_confirmed_ticket(before, item):
+                fee_minor = item.price_minor - ticket_refund_minor(item, percents[item.number])
+                fees[item.number] = min(available_minor, fee_minor)
+                available_minor -= fees[item.number]
     set_fees(after, fees)
 
 

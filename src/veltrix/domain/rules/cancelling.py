@@ -186,7 +186,7 @@ def _verdict(context: Context, registration: Registration, body: Cancel) -> Retu
 def _carry_out(context: Context, before: Registration, after: Registration, verdict: ReturnVerdict) -> None:
     """Apply the verdict to `after`, also to what was paid outside Veltrix or with a pass."""
     now_ms, rules = context.now_ms, context.state.rules_version
-    numbers = apply_return(context.event, before, after, verdict)
+    numbers = apply_return(context.event, before, after, verdict, context.state.rules_version)
     if verdict.by is ReturnedBy.ORGANIZER or before.status is not RegistrationStatus.CONFIRMED:
         return
     if context.has(Fix.FEES_ELSEWHERE):

@@ -598,6 +598,29 @@ def test_percentage_of_the_price_spares_donations_since_rules_14(rules, owed_min
     assert statement(partition, order).owed_minor == owed_minor
 
 
+@pytest.mark.parametrize(
+    ("type_keys", "paid_minor", "rules", "retained"),
+    [
+        (("gift", "std"), 3000, 16, {"gift": 1000, "std": 1000}),
+        (("std", "gift"), 4000, 16, {"std": 2000, "gift": 0}),
+        (("gift", "std"), 3000, 15, {"gift": 1000, "std": 2000}),
+        (("std", "gift"), 4000, 15, {"std": 2000, "gift": 1000}),
+    ],
+)
+def test_tickets_and_donations_retain_only_their_own_money_since_rules_16(
+    type_keys, paid_minor, rules, retained
+):
+    partition = partition_with_rules(rules)
+    gift = replace(make_ticket_type("gift", price_minor=2000), admits=0, pools=())
+    ticket_types = (make_ticket_type("std", price_minor=4000), gift)
+    event = paid_conference(partition, ticket_types=ticket_types, payment=PaymentTerms(at_door=True))
+    order = registration_after(partition.register(event, *type_keys, payment=PaymentMethod.AT_DOOR))
+    partition.submit(commands.RecordPayment(order.id, order.person, paid_minor), event)
+    set_days_before_event(partition, event, 10)
+    cancelled = registration_after(submit_as_buyer(partition, order, commands.Cancel(order.id)))
+    assert {item.ticket_type: item.kept_minor for item in cancelled.items} == retained
+
+
 @pytest.mark.parametrize(("rules", "owed_minor"), [(13, 30_000), (14, 15_000)])
 def test_later_date_restores_no_refund_since_rules_14(rules, owed_minor):
     partition = partition_with_rules(rules)
