@@ -417,11 +417,10 @@ def _awaits_decision(registration: Registration) -> bool:
     return registration.undecided > 0
 
 
-async def decide(player: Player, choose: Chooser):
+async def decide(player: Player, choose: Chooser, *, may_keep: bool = True):
     actor = choose(actor for actor in player.organizer_actors() if _awaits_decision(actor.registration))
-    await _decide(
-        player, actor, keep=choose.one_in(2), all_dates=player.setup.kind == "course" and choose.one_in(2)
-    )
+    keep = choose.one_in(2) and may_keep
+    await _decide(player, actor, keep=keep, all_dates=player.setup.kind == "course" and choose.one_in(2))
 
 
 async def _decide(player: Player, actor: Actor, *, keep: bool, all_dates: bool = False) -> None:

@@ -27,7 +27,7 @@ from tests.support.money_stories import (
     ticket_steps,
     venue_steps,
 )
-from tests.support.money_stories.player import Actor, Player, Setup
+from tests.support.money_stories.player import REFUND_PERCENT, Actor, Player, Setup
 from tests.support.money_stories.snapshot import Json, Registration
 from tests.support.money_stories.steps import Action, Chooser
 from tests.support.money_stories.transport import Response, Transport
@@ -111,6 +111,11 @@ async def transfer(player: Player, choose: Chooser):
     return await ticket_steps.pass_on(player, choose, actor, kind, ticket)
 
 
+async def decide(player: Player, choose: Chooser):
+    """Keep no money if the terms refund the tickets in full, which would leave only the donation."""
+    return await money_steps.decide(player, choose, may_keep=REFUND_PERCENT[player.setup.terms] < 100)
+
+
 def _only_for(is_eligible: Callable[[Registration], bool], action: Action) -> Action:
     """Return the step, restricted to eligible orders."""
 
@@ -134,6 +139,7 @@ def _has_only(source: str) -> Callable[[Registration], bool]:
 
 
 _RESTRICTED_STEPS = {
+    money_steps.decide: decide,
     # A donation stays at a cancelled date, and turns that order into a donor's.
     ticket_steps.rebook: _only_for(lambda order: not order.event.cancelled, ticket_steps.rebook),
     # A donation enlarges one payment, and so changes how a refund is divided between payment methods.
