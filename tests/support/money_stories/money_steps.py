@@ -252,6 +252,11 @@ async def answer_question(player: Player, choose: Chooser):
     )
 
 
+async def answer_all_questions(player: Player) -> None:
+    for question in player.snapshot.unmatched_transfers.values():
+        await _record_question(player, question)
+
+
 async def _record_question(player: Player, question: Json) -> None:
     payer = player.world.account_owner(question["account"])
     body = {}
@@ -571,8 +576,7 @@ async def settle_everything(player: Player, *, keep: bool) -> None:
 async def _finish_open_items(player: Player) -> None:
     for file in list(player.world.refund_files):
         await _close_file(player, file)
-    for question in player.snapshot.unmatched_transfers.values():
-        await _record_question(player, question)
+    await answer_all_questions(player)
 
 
 async def _decide_all(player: Player, *, keep: bool) -> None:

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from random import Random
 from urllib.parse import urlsplit
 
-from tests.support.money_stories import ticket_steps
+from tests.support.money_stories import money_steps, ticket_steps
 from tests.support.money_stories.player import SLOT_CAPACITY, Player
 from tests.support.money_stories.snapshot import Event, Json
 from tests.support.money_stories.steps import Chooser
@@ -71,6 +71,7 @@ class PassedOldDate(_DatedStory):
             return
         self.outputs.stage = "postponement"
         self._events = player.occurrences[-2:]
+        await money_steps.answer_all_questions(player)  # an open question would expire during the wait
         if player.setup.has_days and self._random.random() < 0.5:
             await self._wait_until(player, player.occurrence_start(self._events[0]) + timedelta(days=8))
         shift = timedelta(weeks=6)
