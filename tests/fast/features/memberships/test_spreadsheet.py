@@ -30,6 +30,8 @@ def rows_of(content: str, encoding: str = "utf-8"):
         ),
         ("Nom;Prénom;Courriel;Fin d’adhésion\nMüller;Jörg;mailto:joerg@example.org;31/12/2027", "utf-8-sig"),
         ("Name,Email,Email 2,Paid through\nJörg Müller,,Jörg <joerg@example.org>,2027", "utf-8"),
+        ("Naam;E-mailadres;Lid sinds;Lid tot\nJörg Müller;joerg@example.org;01-03-1998;31-12-2027", "utf-8"),
+        ("Naam;E-mail;Ingangsdatum;Einddatum\nJörg Müller;joerg@example.org;01-03-1998;31-12-2027", "utf-8"),
         ("Name;Mail;Gültig bis;Austritt\nJörg Müller;joerg@example.org;31.12.2030;12/2027", "utf-8"),
         (
             "Member name,Email,Member since,Membership ends\nJörg Müller,joerg@example.org,2001,Dec 2027",
@@ -63,6 +65,11 @@ def test_the_first_row_of_a_file_without_headings_is_a_member():
         ("ada@example.org;31.02.2027;", "invalid_date"),
         ("ada@example.org;gekündigt;", "former_member"),
         ("ada@example.org;;ausgetreten", "former_member"),
+        ("ada@example.org;levenslang;Erelid", None),
+        ("ada@example.org;;Opgezegd", "former_member"),
+        ("ada@example.org;;Oud-lid", "former_member"),
+        ("ada@example.org;;Beëindigd", "former_member"),
+        ("ada@example.org;;Overleden", "former_member"),
     ],
 )
 def test_an_unclear_row_or_a_former_member_is_skipped(cells, fault):
