@@ -9,6 +9,7 @@ from tests.support.domain.partition import dummy_payload, event_spec, make_ticke
 from veltrix.domain.commands import (
     Actor,
     CancelDay,
+    ChangeEvent,
     CheckIn,
     EndTicket,
     Move,
@@ -66,6 +67,12 @@ class Course:
         assert self.refusal(CancelDay(day, refund=True)) is None
         assert self.refusal(RefundDay(self.id, day), actor=Actor.SYSTEM) is None
 
+    def add_day(self, day):
+        event = self.partition.event(self.event)
+        added = Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00")
+        spec = event.spec.with_days([*event.spec.days, added])
+        assert self.refusal(ChangeEvent(spec, event.version)) is None
+
     def sums(self):
         """Return the total, what is due, what is owed, and the fees."""
         statement = statement_of(self.partition.event(self.event), self.order)
@@ -119,6 +126,35 @@ def test_a_day_cancelled_without_a_refund_can_be_the_first_lost_day():
     assert course.refusal(CancelDay("day-4", refund=False)) is None
     assert course.end("day-4") is None
     assert course.sums() == (6_000, 0, 4_000, 0)
+
+
+@pytest.mark.parametrize(
+    ("ends", "total_minor"),
+    [
+        (["day-7"], 10_000),
+        (["day-6"], 8_000),
+        (["day-4"], 4_000),
+        (["day-2"], 2_000),
+        (["day-7", "day-6", "day-4"], 4_000),
+    ],
+)
+def test_a_lost_make_up_day_has_the_share_of_the_day_cancelled_without_a_refund(ends, total_minor):
+    """Day 6 makes up for day 2, and day 7 is a gift."""
+    course = Course(paid_minor=10_000)
+    assert course.refusal(CancelDay("day-2", refund=False)) is None
+    course.add_day(6)
+    course.add_day(7)
+    for day in ends:
+        assert course.end(day) is None
+    assert course.sums() == (total_minor, 0, 10_000 - total_minor, 0)
+
+
+def test_a_day_added_after_a_refunded_day_has_no_share():
+    course = Course(paid_minor=10_000)
+    course.refund_day("day-2")
+    course.add_day(6)
+    assert course.end("day-6") is None
+    assert course.sums() == (8_000, 0, 2_000, 0)
 
 
 KEYS = [day.key for day in DAYS]
