@@ -291,7 +291,9 @@ def _masked(value: Any, field: str = "") -> Any:
         case list():
             return [item for item in map(_masked, value) if not _FRAME.fullmatch(str(item))]
         case str():
-            return _TICKET_NUMBER.sub(r"\1\2\3N", _AMOUNT.sub(lambda match: _remainder(match[0]), value))
+            # Mails label a fee differently if a donation makes the total larger than the fee.
+            text = value.replace("Including a fee of", "Retained")
+            return _TICKET_NUMBER.sub(r"\1\2\3N", _AMOUNT.sub(lambda match: _remainder(match[0]), text))
     return value
 
 
@@ -434,12 +436,6 @@ MAY_DIFFER = (
         r".*: mail to .*",
         before=MISSING,
         today=lambda line: bool(re.fullmatch(r"(Total|Paid)?(: )?(AMOUNT\(\d+\))?", str(line))),
-    ),
-    ExpectedChange(
-        "A fee is only a part of the total if a donation stays with a cancelled event.",
-        r".*: mail to .*",
-        before=lambda line: str(line).partition(":")[0] == "Retained",
-        today=lambda line: str(line).partition(":")[0] == "Including a fee of",
     ),
     ExpectedChange("Donors hear of a new date.", r".*/postpone-impact\b.*", "body.people"),
     ExpectedChange("Bulk actions include donors' orders.", r".*/actions\b.*", r"body\.Bulk action\[\]"),
