@@ -16,6 +16,13 @@ INTENDED = [
         r".*\.description",
         today=lambda text: isinstance(text, str),
     ),
+    ExpectedChange(
+        "The title of `forbidden` also suits a member's role, which is no API key.",
+        r"manual basics: GET /openapi-core\.json #1",
+        r".*\.examples\.forbidden\.value\.title",
+        "The API key lacks permission",
+        "A permission is missing",
+    ),
     *(
         ExpectedChange(
             "The journal's totals omitted what a cancelled event owes.",
