@@ -67,8 +67,8 @@ MUTANTS = (
         patches=(
             Patch(
                 "veltrix.domain.money.fees",
-                "fee_minor = ticket.price_minor - ticket_refund_minor(ticket, percents[ticket.number])",
-                "fee_minor = ticket.price_minor",
+                "fee_minor = item.price_minor - ticket_refund_minor(item, percents[item.number])",
+                "fee_minor = item.price_minor",
             ),
         ),
         features=("online",),
