@@ -158,7 +158,9 @@ class DayOperations:
         # The decider refuses a change to a cancelled or ended event, so that needs no preparation.
         if cached_event.event.status not in (EventStatus.CANCELLED, EventStatus.ENDED):
             if isinstance(command, MoveDay) and command != MoveDay(day.key, day.starts_local, day.ends_local):
-                command = replace(command, unattended_before_seq=await self._unattended(cached_event, day))
+                command = replace(
+                    command, unattended_before_seq=await self._seq_if_unattended(cached_event, day)
+                )
                 envelope = replace(envelope, body=command)
             spec = self._validate_change(cached_event.event, command)
             # Keep the check-in staff's links valid until the event's new end.
@@ -187,7 +189,7 @@ class DayOperations:
                     raise invalid_body(FieldFault(_JSON_POINTERS[name], "skipped_time"))
         return result
 
-    async def _unattended(self, cached_event: CachedEvent, day: Day) -> int | UnsetType:
+    async def _seq_if_unattended(self, cached_event: CachedEvent, day: Day) -> int | UnsetType:
         """Return the partition's next fact number if the day is over and nobody has attended it."""
         event = cached_event.event
         if day.planned_end_ms(event.spec.time_zone) > self._clock.now_ms():
