@@ -114,7 +114,7 @@ class PublicSeriesOperations:
         }
         page = PublicSeriesDatePage([], None)
         for position in sorted(position for position in upcoming if position > after):
-            view = await self._series_pages.published(upcoming[position], fresh=request.needs_strong_read)
+            view = await self._series_pages.published(upcoming[position])
             if view is None:
                 continue
             if len(page.items) == limit:

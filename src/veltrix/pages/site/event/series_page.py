@@ -493,13 +493,8 @@ class SeriesPages:
         view = await self._event_cache.get(series.pass_event) if series.pass_event else None
         return view if view is not None and view.event.status is EventStatus.OPEN else None
 
-    async def published(self, occurrence: Occurrence, *, fresh: bool = False) -> EventView | None:
-        """Return the event of an occurrence, or None if it is a draft or was excluded from the series.
-
-        `fresh` bypasses the cache.
-        """
-        if fresh:
-            self._event_cache.invalidate(occurrence.event)
+    async def published(self, occurrence: Occurrence) -> EventView | None:
+        """Return the event of an occurrence, or None if it is a draft or was excluded from the series."""
         view = None if occurrence.left_out else await self._load_event(occurrence)
         return view if view is not None and view.event.status is not EventStatus.DRAFT else None
 
