@@ -277,6 +277,7 @@ class Fix(Enum):
     POSTPONEMENT_IN_XML = 16, "electronic invoices that name a postponed event's planned date"
     DAYS_KEEP_PLAN = 16, "moved days that remember their planned start"
     LATE_WITHDRAWALS = 16, "withdrawing a consent after its event was cancelled"
+    PAUSED_SLOTS = 16, "paused waitlists whose parties keep their claim to a time slot"
 
     def __init__(self, since: int, summary: str) -> None:
         self.since = since

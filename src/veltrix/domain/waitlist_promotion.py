@@ -44,33 +44,20 @@ _Readmit = Callable[[Registration], object]
 """Updates a party just before its promotion: drops tickets whose time has passed, and reprices the rest."""
 
 
-def can_seat(event: EventState, need: PoolDemand, *, skips_queue: bool = False) -> bool:
-    """Whether a newcomer gets these seats now: they are free, and nobody on the waitlist comes first."""
-    return _fits(event, need) and (skips_queue or not must_queue(event, need))
-
-
-def can_extend(event: EventState, registration: Registration, need: PoolDemand, *, skips_queue: bool) -> bool:
-    """Whether a seated party can get these further seats. It may fill up its own private slots."""
-    own_slots = event.exclusive_slots.intersection(ticket.slot for ticket in registration.active_tickets())
-    fits_own_slots = all(count <= event.pools[pool].free for pool, count in need if pool in own_slots)
-    other_need = tuple((pool, count) for pool, count in need if pool not in own_slots)
-    return fits_own_slots and can_seat(event, other_need, skips_queue=skips_queue)
-
-
 def wins_seats(event: EventState, need: PoolDemand, arrival: int) -> bool:
     """Return whether a draw entry gets its seats, whatever the waitlist mode.
 
     The seats must be free, and no earlier party that also fits may be waiting for one of the same pools.
     """
     pools = {pool for pool, _ in need}
-    return _fits(event, need) and not any(
+    return fits(event, need) and not any(
         # `queue[0][0]` is the arrival number of the queue's head.
-        queue[0][0] < arrival and _fits(event, other_need) and any(pool in pools for pool, _ in other_need)
+        queue[0][0] < arrival and fits(event, other_need) and any(pool in pools for pool, _ in other_need)
         for other_need, queue in event.waiting.lines()
     )
 
 
-def _fits(event: EventState, need: PoolDemand) -> bool:
+def fits(event: EventState, need: PoolDemand) -> bool:
     pools = event.pools
     for key, count in need:
         pool = pools[key]
@@ -112,10 +99,13 @@ def counted_pools(pools_of_each_type: Iterable[Collection[str]]) -> Iterator[str
         uncovered = [pools for pools in uncovered if pool not in pools]
 
 
-def must_queue(event: EventState, need: PoolDemand, free: Mapping[str, int] | None = None) -> bool:
+def must_queue(
+    event: EventState, need: PoolDemand, free: Mapping[str, int] | None, *, ignores_pause: bool
+) -> bool:
     """Return whether a new party must queue instead of taking free seats.
 
-    `free` replaces the event's current counts of free seats.
+    `free` replaces the event's current counts of free seats. With `ignores_pause`, a paused waitlist has no
+    priority in an event with time slots, as under earlier rules.
     """
     # Once a draw has closed, its pools are reserved for the winners.
     if (draw := event.event.draw) is not None and draw.reserves(need):
@@ -126,7 +116,8 @@ def must_queue(event: EventState, need: PoolDemand, free: Mapping[str, int] | No
         free = event.free_seats()
     strict = _is_strict(event)
     pools = {pool for pool, _ in need}
-    if event.has_slots and event.is_waitlist_checked:
+    is_paused = not ignores_pause and is_waitlist_paused(event.event)
+    if event.has_slots and event.is_waitlist_checked and not is_paused:
         # All possible promotions have been made. A party that fits and still waits wants a time slot that has
         # begun, so it has no priority.
         return strict and any(_is_short(other_need, pools, free) for other_need, _ in event.waiting.lines())
@@ -134,8 +125,8 @@ def must_queue(event: EventState, need: PoolDemand, free: Mapping[str, int] | No
     competing = [other_need for other_need in heads if any(pool in pools for pool, _ in other_need)]
     if strict and any(_is_short(other_need, pools, free) for other_need in competing):
         return True
-    # One command promotes only a limited number of parties, so a party may still wait although it fits. That
-    # party comes first, unless a strict waitlist holds it back behind an earlier one.
+    # A party that fits still waits if the waitlist is paused, or a command reached its limit of promotions.
+    # That party comes first, unless a strict waitlist holds it back behind an earlier one.
     return any(
         has_room(free, other_need)
         and not (strict and _parties_ahead(heads, other_need, heads[other_need][0], free))
@@ -354,7 +345,7 @@ def _fitting_needs(event: EventState, now_ms: int, *, as_planned: bool) -> list[
     """
     if not event.waiting.parties or not _may_promote(event, now_ms):
         return []
-    fitting = [need for need, _ in event.waiting.lines() if _fits(event, need)]
+    fitting = [need for need, _ in event.waiting.lines() if fits(event, need)]
     if (draw := event.event.draw) is not None:
         fitting = [need for need in fitting if not draw.reserves(need)]
     if event.has_slots:

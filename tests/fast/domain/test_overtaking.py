@@ -14,6 +14,7 @@ from tests.support.draws import PartitionDraw
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import AccessCode, Discount, DiscountKind, PaymentTerms, PoolSpec, Waitlist
+from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.facts import ADMITTED_AHEAD, FactKind
 from veltrix.domain.orders.registration import Arrangement
@@ -109,6 +110,29 @@ def test_only_staff_move_a_ticket_into_an_idle_seat():
     move = commands.Move(other, 3, "std")
     assert event.submit(move, actor=Actor.REGISTRANT, holder=1).decision.refusal is not None
     assert event.submit(move).decision.refusal is None
+
+
+@pytest.mark.parametrize(
+    ("rules", "has_begun", "is_seated"), [(16, False, False), (16, True, True), (15, False, True)]
+)
+def test_paused_waitlist_keeps_its_claim_until_the_slot_begins(rules, has_begun, is_seated):
+    row = ProgrammeItem("11:00", event_spec().title, slots=SlotRow("tour", 60, 4, 1, ("std",)))
+    partition = partition_with_rules(rules)
+    event = partition.create(event_spec(2, programme=(row,), waitlist=Waitlist(size=5)))
+
+    def order(person, slot, **fields):
+        request = commands.Register(person, dummy_payload(person), ("std",), 1, slots=(slot,), **fields)
+        return partition.submit(request, event).decision.subject
+
+    first = order("ada", "tour/1")
+    order("bob", "tour/1")
+    partition.submit(commands.CloseEvent(), event)
+    partition.submit(commands.Cancel(first), event)
+    order("eve", "tour/3", while_closed=True)
+    if has_begun:
+        partition.now_ms = partition.event(event).spec.starts_ms() + 61 * 60_000
+    order("rebooked", "tour/4", order="ord_1")
+    assert partition.statuses(event).count("confirmed") == 1 + is_seated
 
 
 def test_admitted_guests_get_exactly_the_missing_seats():

@@ -43,7 +43,7 @@ from veltrix.domain.rules.slots.choosing import chosen_slot, ordered_slot, slot_
 from veltrix.domain.slots.timetable import find_slot, is_on_days_of
 from veltrix.domain.values import replace
 from veltrix.domain.waitlist import PoolDemand
-from veltrix.domain.waitlist_promotion import could_ever_fit, has_room, must_queue, seated_addon, take_seats
+from veltrix.domain.waitlist_promotion import could_ever_fit, has_room, seated_addon, take_seats
 
 
 def choose_addon(context: Context, body: ChooseAddOn) -> StepResult:
@@ -178,7 +178,7 @@ def _addon_status(
     if (
         free_seats is not None
         and has_room(free_seats, needed_seats)
-        and (context.skips_queue or not must_queue(event, needed_seats, free_seats))
+        and (context.skips_queue or not context.must_queue(needed_seats, free_seats))
     ):
         return AddOnStatus.GIVEN
     waitlist = event.event.spec.waitlist

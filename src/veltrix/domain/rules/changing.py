@@ -66,7 +66,8 @@ from veltrix.domain.slots.private import broken_group, private_party
 from veltrix.domain.slots.schedule import is_attended
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.values import replace
-from veltrix.domain.waitlist_promotion import can_extend, hold_s, seated_addon
+from veltrix.domain.waitlist import PoolDemand
+from veltrix.domain.waitlist_promotion import hold_s, seated_addon
 
 
 def move(context: Context, body: Move) -> StepResult:
@@ -338,9 +339,7 @@ def _apply_move(
         return refused(Refusal.PAYMENT_REFUSED, detail)
     # Count one seat in each pool that the new kind uses and the old kind does not.
     needed_seats.update(dict(event.need_of((kind,))).keys() - dict(event.need_of((ticket.kind,))).keys())
-    if not can_extend(
-        event, registration, tuple(sorted(needed_seats.items())), skips_queue=context.skips_queue
-    ):
+    if not _can_extend(context, registration, tuple(sorted(needed_seats.items()))):
         target = f"slot {slot!r}" if slot else f"category {type_key!r}"
         return refused(Refusal.FULL, f"there is no room in {target}")
     if ticket.addon is UNSET or ticket.held_until_ms is not None:
@@ -378,9 +377,7 @@ def add_ticket(context: Context, body: AddTicket) -> StepResult:
     if isinstance(slot, StepResult):
         return slot
     needed_seats = event.need_of((ticket_kind_key(body.ticket_type, slot),) * ticket_type.item_count)
-    if registration.status in SEATED and not can_extend(
-        event, registration, needed_seats, skips_queue=context.skips_queue
-    ):
+    if registration.status in SEATED and not _can_extend(context, registration, needed_seats):
         return refused(Refusal.FULL, f"there is no room in category {body.ticket_type!r}")
     ticket = Ticket(event.next_ticket_number, body.ticket_type, ticket_type.price_minor, ticket_type.currency)
     ticket.slot = slot or UNSET
@@ -470,3 +467,12 @@ def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
         reason = TICKET_CLAIMED
     after = next_version(context, registration, items=tickets_with(registration, changed))
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, ticket_number=number, reason=reason))
+
+
+def _can_extend(context: Context, registration: Registration, need: PoolDemand) -> bool:
+    """Whether a seated party can get these further seats. It may fill up its own private slots."""
+    event = context.event_state
+    own_slots = event.exclusive_slots.intersection(ticket.slot for ticket in registration.active_tickets())
+    fits_own_slots = all(count <= event.pools[pool].free for pool, count in need if pool in own_slots)
+    other_need = tuple((pool, count) for pool, count in need if pool not in own_slots)
+    return fits_own_slots and context.can_seat(other_need, skips_queue=context.skips_queue)

@@ -5,7 +5,7 @@ A rule is a pure function that accepts a command with facts or refuses it.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from msgspec import UNSET, UnsetType
@@ -19,7 +19,8 @@ from veltrix.domain.overtaking import has_draw_priority
 from veltrix.domain.policies import OVERRIDES, Policy, SalesChannel
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState, PartitionState
-from veltrix.domain.waitlist_promotion import is_waitlist_paused
+from veltrix.domain.waitlist import PoolDemand
+from veltrix.domain.waitlist_promotion import fits, is_waitlist_paused, must_queue
 
 
 @dataclass(slots=True)
@@ -101,6 +102,14 @@ class Context:
             and self.channel in (SalesChannel.ORGANIZER, SalesChannel.BOX_OFFICE)
             and not self.has_draw_priority
         )
+
+    def must_queue(self, need: PoolDemand, free: Mapping[str, int] | None = None) -> bool:
+        """Whether somebody on the waitlist comes before a newcomer who needs these seats."""
+        return must_queue(self.event_state, need, free, ignores_pause=not self.has(Fix.PAUSED_SLOTS))
+
+    def can_seat(self, need: PoolDemand, *, skips_queue: bool = False) -> bool:
+        """Whether a newcomer gets these seats now: they are free, and nobody on the waitlist comes first."""
+        return fits(self.event_state, need) and (skips_queue or not self.must_queue(need))
 
     def fact(
         self,

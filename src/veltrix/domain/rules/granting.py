@@ -37,7 +37,7 @@ from veltrix.domain.slots.cancelled_days import called_off_reason, tickets_on_ca
 from veltrix.domain.slots.schedule import closed_slots
 from veltrix.domain.state import EventState
 from veltrix.domain.values import replace
-from veltrix.domain.waitlist_promotion import can_seat, give_seats, take_seats
+from veltrix.domain.waitlist_promotion import give_seats, take_seats
 
 
 def readmit(
@@ -200,11 +200,11 @@ def seat_or_waitlist(
 ) -> StepResult:
     """Treat a readmitted order like a new one: it gets seats that nobody waits for, or joins the waitlist."""
     event = context.event_state
-    if not can_seat(event, event.need_of(after.ticket_kinds()), skips_queue=context.skips_queue):
+    if not context.can_seat(event.need_of(after.ticket_kinds()), skips_queue=context.skips_queue):
         after.items = _with_next_price_steps(context, after)
     if ahead_of_waitlist:
         return make_room(context, accepted(_seat_party(context, after, reason)))
-    if can_seat(event, event.need_of(after.ticket_kinds()), skips_queue=context.skips_queue):
+    if context.can_seat(event.need_of(after.ticket_kinds()), skips_queue=context.skips_queue):
         return accepted(_seat_party(context, after, reason))
     return waitlist_refusal(context, after.ticket_kinds()) or accepted(join_waitlist(context, after, reason))
 

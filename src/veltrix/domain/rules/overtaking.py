@@ -13,7 +13,6 @@ from veltrix.domain.overtaking import raised_capacities
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.events import next_event_version
 from veltrix.domain.values import replace
-from veltrix.domain.waitlist_promotion import can_seat
 
 
 def make_room(context: Context, decided: StepResult) -> StepResult:
@@ -21,7 +20,7 @@ def make_room(context: Context, decided: StepResult) -> StepResult:
     event, fact = context.event_state, decided.facts[0]
     order = fact.registration
     assert order is not None, "the decision seats an order"
-    if order.id not in event.waiting and can_seat(event, event.need_of(order.ticket_kinds())):
+    if order.id not in event.waiting and context.can_seat(event.need_of(order.ticket_kinds())):
         return decided  # a newcomer would get these seats anyway
     if context.has_draw_priority:
         return refused(Refusal.DRAW_HAS_PRIORITY, "entries of the draw wait for seats")

@@ -80,7 +80,7 @@ from veltrix.domain.rules.slots.choosing import ordered_slot, ticket_kinds, with
 from veltrix.domain.rules.transfers import with_next_holder
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.values import replace
-from veltrix.domain.waitlist_promotion import can_seat, could_ever_fit, give_seats
+from veltrix.domain.waitlist_promotion import could_ever_fit, give_seats
 
 
 def register(context: Context, body: Register) -> StepResult:
@@ -158,8 +158,8 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         return _enter_draw(context, body)
     if refusal := refusal or person_limit_refusal(context, body.person, people, replaced):
         return _record_refusal(context, body, refusal)
-    need = event.need_of(ticket_kinds(body))
-    is_seated = can_seat(event, need, skips_queue=context.skips_queue) or _is_ahead_of_waitlist(context, body)
+    has_seats = context.can_seat(event.need_of(ticket_kinds(body)), skips_queue=context.skips_queue)
+    is_seated = has_seats or _is_ahead_of_waitlist(context, body)
     if not is_seated and (refusal := _price_step_refusal(context, body) or _waitlist_refusal(context, body)):
         return _record_refusal(context, body, refusal)
     status = RegistrationStatus.CONFIRMED if is_seated else RegistrationStatus.WAITLISTED
@@ -251,7 +251,7 @@ def _enter_draw(context: Context, body: Register) -> StepResult:
     event = context.event_state
     needed_seats = event.need_of(ticket_kinds(body))
     is_late = event.event.draw_phase(context.now_ms) is not DrawPhase.OPEN
-    status = RegistrationStatus.CONFIRMED if can_seat(event, needed_seats) else RegistrationStatus.WAITLISTED
+    status = RegistrationStatus.CONFIRMED if context.can_seat(needed_seats) else RegistrationStatus.WAITLISTED
     registration = _build_registration(context, body, status)  # so its add-ons show what is available
     refusal = _total_refusal(body, registration)
     if is_late:

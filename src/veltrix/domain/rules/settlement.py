@@ -32,7 +32,7 @@ from veltrix.domain.rules.lookup import is_addon_to, next_version
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
 from veltrix.domain.values import replace
-from veltrix.domain.waitlist_promotion import can_seat, has_room, must_queue, take_seats
+from veltrix.domain.waitlist_promotion import has_room, take_seats
 
 
 class Settlement(NamedTuple):
@@ -143,7 +143,7 @@ def can_reinstate(context: Context, registration: Registration, person: str, pai
         and not event.spec.has_ended(context.now_ms)
         and readmit(context, candidate, SalesChannel.RESERVATION) is None
         and paid_minor >= sum(ticket.price_minor for ticket in priced.tickets_and_donations())
-        and can_seat(context.event_state, context.event_state.need_of(candidate.ticket_kinds()))
+        and context.can_seat(context.event_state.need_of(candidate.ticket_kinds()))
     )
 
 
@@ -216,7 +216,7 @@ def _can_reinstate_addon(
         and not has_lapsed(context, registration, addon, SalesChannel.RESERVATION)
         and addon_conflict(context, parent.ticket_type, other_kinds, addon.kind) is None
         and has_room(free_seats, needed_seats)
-        and not must_queue(context.event_state, needed_seats, free_seats)
+        and not context.must_queue(needed_seats, free_seats)
     )
 
 

@@ -49,7 +49,7 @@ MUTANTS = (
         "a newcomer gets seats",
         Patch(
             "veltrix.domain.rules.granting",
-            "    if can_seat(event, event.need_of(",
+            "    if context.can_seat(event.need_of(",
             "    if waitlist_promotion.has_room(event.free_seats(), event.need_of(",
         ),
         faults=HARMLESS_FAULTS,
