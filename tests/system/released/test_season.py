@@ -11,10 +11,13 @@ from tests.support.cluster.releases import RELEASES, copy_support_for_flat_layou
 from tests.support.paths import ROOT
 
 SCHOOL_WITH_RESTARTS = """
+from unittest.mock import AsyncMock, patch
+
 from tests.support.season.faults import Fault
 from tests.support.season.mutants import CLASSES, COURSE
 from tests.support.season.play import play
 
+patch("tests.support.season.play.check_figures", AsyncMock()).start()  # 1.0.0 has no figures
 for sale in (COURSE, CLASSES):
     reports = (play(seed, [sale], {Fault("stop", ("registration",), (1,)): 1}) for seed in range(20))
     print(next(report for report in reports if report.violations))
