@@ -20,17 +20,17 @@ event = events.create_event(
         starts_at="2031-10-04T19:00",
         ends_at="2031-10-04T22:00",
         pools=[models.PoolIn(key="room", capacity=10)],
-        ticket_types=[models.TicketTypeIn(key="regular")],
+        categories=[models.CategoryIn(key="regular")],
     )
 )
 assert isinstance(event.created_at, datetime)
 changed = events.change_event(event.id, models.EventPatch(seats_per_registration=3))
-assert changed.tickets_per_registration == 3
+assert changed.seats_per_registration == 3
 assert events.open_event(event.id).status == "open"
 
 body = models.RegisterBody(
     contact=models.Contact(name="Ada Lovelace", email="ada@example.org"),
-    tickets=[models.TicketIn(ticket_type="regular")],
+    seats=[models.SeatIn(category="regular")],
 )
 created = guests.register(event.id, body, idempotency_key=str(uuid4()))
 assert created.registration.status == "confirmed"

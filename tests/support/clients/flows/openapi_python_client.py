@@ -10,6 +10,7 @@ from generated.api.events import change_event, create_event, open_event
 from generated.api.organizing import import_registrations, list_registrations
 from generated.api.registrations import cancel_registration, register
 from generated.models import (
+    CategoryIn,
     Contact,
     EventIn,
     EventOutStatus,
@@ -18,8 +19,7 @@ from generated.models import (
     RegisterBody,
     RegistrationOut,
     RegistrationOutStatus,
-    TicketIn,
-    TicketTypeIn,
+    SeatIn,
     WaitlistIn,
 )
 from generated.types import File
@@ -36,7 +36,7 @@ event = create_event.sync(
         starts_at="2031-10-04T19:00",
         ends_at="2031-10-04T22:00",
         pools=[PoolIn("room", 10)],
-        ticket_types=[TicketTypeIn("regular")],
+        categories=[CategoryIn("regular")],
         waitlist=WaitlistIn(5),
     ),
 )
@@ -48,7 +48,7 @@ assert open_event.sync(event.id, client=organizer).status is EventOutStatus.OPEN
 created = register.sync(
     event.id,
     client=public,
-    body=RegisterBody(Contact("Ada Lovelace", "ada@example.org"), [TicketIn("regular")]),
+    body=RegisterBody(Contact("Ada Lovelace", "ada@example.org"), [SeatIn("regular")]),
     idempotency_key=str(uuid4()),
 )
 assert created.registration.status is RegistrationOutStatus.CONFIRMED
