@@ -36,7 +36,7 @@ _log = get_logger("registration")
 _STARTUP_ORGANIZERS_MAX: Final = 100_000
 """How many organizers are reviewed when the process starts. Any others are reviewed after their next fact."""
 TASK_POLL_S: Final = 10.0
-_REVIEW_INTERVAL_MS: Final = 120_000
+REVIEW_INTERVAL_MS: Final = 120_000
 """The time between reviews while no facts arrive. A review's lease lasts equally long."""
 _PAUSE_FACTOR: Final = 50  # the pause after a review, as a multiple of its duration
 
@@ -104,15 +104,15 @@ class TaskNotifier:
             await self._reviews.add(record)
         if not self._is_due(record.value.earliest_ms):
             return None
-        self._due_ms[organizer] = now_ms + _REVIEW_INTERVAL_MS
+        self._due_ms[organizer] = now_ms + REVIEW_INTERVAL_MS
         return record if is_periodic else await self._lease(record)
 
     async def _lease(self, record: Record[_ReviewState]) -> Record[_ReviewState] | None:
-        """Block other processes' reviews for `_REVIEW_INTERVAL_MS`.
+        """Block other processes' reviews for `REVIEW_INTERVAL_MS`.
 
         Return None if the record was changed concurrently.
         """
-        record.value.earliest_ms = self._clock.now_ms() + _REVIEW_INTERVAL_MS
+        record.value.earliest_ms = self._clock.now_ms() + REVIEW_INTERVAL_MS
         return await self._reviews.change(record, record.value, due_ms=record.value.earliest_ms)
 
     async def _review(self, record: Record[_ReviewState]) -> None:
@@ -143,7 +143,7 @@ class TaskNotifier:
         # Pause in proportion to the review's duration, to limit the load from large organizations.
         pause_ms = round((self._clock.monotonic_s() - began_s) * 1000 * _PAUSE_FACTOR)
         earliest_ms = now_ms + min(pause_ms, limits.TASK_PAUSE_MAX_MS)
-        idle_ms = 0 if listing.outdated_events else _REVIEW_INTERVAL_MS
+        idle_ms = 0 if listing.outdated_events else REVIEW_INTERVAL_MS
         self._due_ms[organizer] = max(earliest_ms, now_ms + idle_ms)
         # Write only to save a changed state, or to release the lease that this review took.
         if review.heard != previous_state or review.earliest_ms > now_ms:

@@ -23,6 +23,7 @@ from tests.support.replica.machine import running_machine
 from tests.support.replica.storage import replica_settings, running_s3_server
 from veltrix.app.replica.upkeep import STAMP_S
 from veltrix.domain import limits
+from veltrix.features.tasks.notifier import REVIEW_INTERVAL_MS, TASK_POLL_S
 
 
 def keys_of(machine):
@@ -222,7 +223,8 @@ async def test_an_idle_server_hardly_writes_or_asks_the_storage(record_property)
             running_machine(Path(directory), s3.settings("one")) as machine,
         ):
             await machine.order(await machine.open_event(await machine.key()), 1)
-            await asyncio.sleep(STAMP_S + 2 * limits.REPLICA_COMPACTION_S)
+            review_s = REVIEW_INTERVAL_MS / 1000 + TASK_POLL_S  # the order's tasks may be reviewed that late
+            await asyncio.sleep(review_s + STAMP_S + 2 * limits.REPLICA_COMPACTION_S)
             samples = []
             for _ in range(3):
                 requests = s3.requests
