@@ -7,10 +7,13 @@ example, which gives a request (`Question`).
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
 from itertools import product
 from typing import Any
 from urllib.parse import quote, urlencode
+
+import jsonschema_rs
 
 from tests.support.filling.platform import Example, Question, RemotePlatform
 
@@ -49,8 +52,34 @@ def unanswered(paths: Iterable[str], responses: Mapping[tuple[str, str], Any]) -
     answered = {
         path.partition("?")[0] for (_, path), response in responses.items() if not is_refusal(response)
     }
-    patterns = {path: re.compile(re.sub(r"\{\w+\}", "[^/]+", path)) for path in paths}
-    return [path for path, pattern in patterns.items() if not any(map(pattern.fullmatch, answered))]
+    return [path for path in paths if not any(map(_pattern_of(path).fullmatch, answered))]
+
+
+def schema_violations(description: Json, responses: Mapping[tuple[str, str], Any]) -> set[str]:
+    """Return where successful JSON responses contradict the description, as a strict client would notice."""
+    operations = get_operations(description)
+    # A fixed path takes precedence over one with a parameter in its place.
+    patterns = {path: _pattern_of(path) for path in sorted(operations, key=lambda path: path.count("{"))}
+    schemas, bodies = {}, defaultdict(list)
+    for (_, address), response in responses.items():
+        requested = address.partition("?")[0]
+        path = next((path for path, pattern in patterns.items() if pattern.fullmatch(requested)), None)
+        is_json = isinstance(response, dict) and "format=xlsx" not in address  # a workbook becomes a dict
+        if path and is_json and not is_refusal(response):
+            content = operations[path]["responses"]["200"]["content"]
+            if "application/json" in content:
+                schemas[path] = {"items": content["application/json"]["schema"]}
+                bodies[path].append(response)
+    validator = jsonschema_rs.Draft202012Validator(
+        {"properties": schemas, "components": description["components"]}, validate_formats=True
+    )
+    return {
+        f"{error.instance_path[0]}: {error.message[:200]}" for error in validator.iter_errors(dict(bodies))
+    }
+
+
+def _pattern_of(path: str) -> re.Pattern[str]:
+    return re.compile(re.sub(r"\{\w+\}", "[^/]+", path))
 
 
 def is_refusal(response: Any) -> bool:

@@ -39,6 +39,7 @@ from tests.support.filling.served import (
 from tests.support.moving.prepared import Cluster
 from tests.support.notification.mail_server import MailServer, serving
 from tests.support.platform import EVENT, new_idempotency_key, order_body
+from tests.support.released.questions import schema_violations
 from tests.support.released.stored import (
     DATABASES,
     INCIDENTS,
@@ -127,8 +128,10 @@ async def assert_same_responses(
         request: response for request, response in recorded.items() if not request.path.startswith("/v1/")
     }
     requests = [Question(*request, pages.get(request, [])) for request in recorded]
-    differences = unexplained_differences(recorded, await fetch_responses(connect, users, requests))
+    today = await fetch_responses(connect, users, requests)
+    differences = unexplained_differences(recorded, today)
     assert not differences, f"if these are corrections, add them to CORRECTED in stored.py:\n{differences}"
+    assert schema_violations((await connect().get("/openapi.json")).json(), today) == set()
 
 
 async def test_released_data_directory_reads_the_same_and_accepts_registrations(

@@ -47,6 +47,8 @@ SPOOL: Final = "spool"
 """The name of the mail transport that writes files instead of sending."""
 UNSENT: Final = "unsent"
 """What people are shown instead of the status of a mail that was only written to a file."""
+TOGETHER: Final = "together"
+"""What people are shown instead of the status of a notice that a mail about the whole booking covered."""
 
 
 class NoticeStatus(StrEnum):
@@ -431,7 +433,7 @@ class Delivery:
         `shown_status`.
         """
         suppressed = self.status is NoticeStatus.SUPPRESSED
-        return "together" if suppressed and self.detail == BOOKED_TOGETHER else self.shown_status
+        return TOGETHER if suppressed and self.detail == BOOKED_TOGETHER else self.shown_status
 
 
 @dataclass(slots=True)

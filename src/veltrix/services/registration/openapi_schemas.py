@@ -23,7 +23,7 @@ from veltrix.domain.events.event import EventStatus
 from veltrix.domain.orders.registration import VISIBLE_STATUSES, RegistrationStatus, Source
 from veltrix.domain.outcomes import Outcome
 from veltrix.ports.notification.channel import SendOutcome
-from veltrix.ports.notification.notices import NoticeStatus
+from veltrix.ports.notification.notices import TOGETHER, UNSENT, NoticeStatus
 from veltrix.ports.notification.settings import OnUnknown, Reason, Scheme
 
 Schema = dict[str, Any]
@@ -33,7 +33,9 @@ _INSTANT_FIELDS: Final = frozenset(
     {"at", "hold_deadline", "log_time", "overdue_since", "respond_by", "since", "time", "until"}
 )
 _LOCAL_TIME_FIELDS: Final = frozenset({"starts_at", "ends_at", "next_at", "planned_at"})
-_NON_INSTANT_FIELDS: Final = frozenset({("KeptInvoice", "until"), ("ProgrammeItem", "time")})
+_NON_INSTANT_FIELDS: Final = frozenset(
+    {("EntryHoursBody", "until"), ("KeptInvoice", "until"), ("ProgrammeItem", "time")}
+)
 _LOCAL_TIME_COMPONENTS: Final = frozenset(
     {
         "AnnouncedChange",
@@ -116,7 +118,7 @@ FIELD_ENUMS: Final[dict[tuple[str, str], Iterable[str]]] = {
     ("KeptAttempt", "outcome"): SendOutcome,
     ("KeptChoice", "reason"): Reason,
     ("KeptDecision", "outcome"): Outcome,
-    ("KeptNotice", "status"): NoticeStatus,
+    ("KeptNotice", "status"): (*NoticeStatus, TOGETHER, UNSENT),
     ("MessageOut", "status"): ("draft", "scheduled", "sending", "sent", "stopped"),
     ("Preview", "source"): ("draft", "yours", "standard"),
     ("PublicEvent", "status"): EventStatus,
