@@ -31,7 +31,7 @@ from veltrix.domain.rules_versions import NEW_FIELDS
 from veltrix.domain.values import fields_of
 from veltrix.formats.encoding.wire import decode_command
 
-NEWEST_RELEASED_RULES = 15
+NEWEST_RELEASED_RULES = 16
 RELEASED_RULES = range(1, NEWEST_RELEASED_RULES + 1)
 
 

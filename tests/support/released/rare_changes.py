@@ -20,7 +20,7 @@ from tests.support.released.rare_decisions import (
 )
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
-from veltrix.domain.events.event import RefundStep, TaxPart, TicketType, VatHistory
+from veltrix.domain.events.event import RefundStep, TaxPart, TicketType, VatHistory, Waitlist
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.money.vat import rates_of
 from veltrix.domain.orders.registration import InvoiceWish
@@ -117,4 +117,20 @@ def corrected_slots_and_splits(partition: Partition) -> None:
         room.submit(commands.AddTicket(group, "std", slot=slot, allowance=allowance), **AS_HOLDER)
 
 
-SCENARIOS = (moved_first_day, kept_donations, holds_without_a_date, corrected_slots_and_splits)
+def paused_waitlist_for_a_slot(partition: Partition) -> None:
+    """Free a slot for which a party waits after the sale has closed, and let another buyer ask for it."""
+    tour = ProgrammeItem("11:00", TITLE, slots=SlotRow("tour", 30, 2, 1, ("std",)))
+    sale = Sale(partition, programme=(tour,), waitlist=Waitlist(size=5))
+    first, other, _ = (sale.order(slots=(slot,), payment=AT_DOOR) for slot in ("tour/1", "tour/2", "tour/1"))
+    sale.submit(commands.CloseEvent())
+    sale.submit(commands.Cancel(first))
+    sale.submit(commands.Move(other, sale.ticket_number(other), "std", slot="tour/1"), **AS_HOLDER)
+
+
+SCENARIOS = (
+    moved_first_day,
+    kept_donations,
+    holds_without_a_date,
+    corrected_slots_and_splits,
+    paused_waitlist_for_a_slot,
+)
