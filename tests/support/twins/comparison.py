@@ -29,8 +29,9 @@ _MASKS = {
 }
 _FORM_TOKEN = re.compile(rb' value="[0-9a-f]{32}"')
 _SORTED_BY_TIME = re.compile(
-    r".*: GET (/v1/(audit-log|changes|facts|notices|registrations/\w+/history)|/console/(changes|webhooks)"
-    r"|/(v1|console)/events/\w+/payments|/console/events/\w+/people/reg_\w+ .* body\.History)\b"
+    r".*: GET (/v1/(audit-log|changes|facts|notices|registrations/\w+/history|(orders/[^/]+/)?journal)"
+    r"|/console/(changes|webhooks)|/(v1|console)/events/\w+/payments"
+    r"|/console/events/\w+/people/reg_\w+ .* body\.History)\b"
 )
 """These lists merge concurrent work, such as refunds of two payments, so their order does not count."""
 
