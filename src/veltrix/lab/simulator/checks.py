@@ -208,9 +208,12 @@ async def _all_records(log: Log, partition: int) -> list[LogRecord]:
 
 
 def _confirmed_by_organizer(exchanges: Iterable[Exchange]) -> set[str]:
-    """Return the registrations that an organizer asked to confirm. Only organizers put the id in the path."""
+    """Return the registrations that an organizer confirmed, or gave other tickets without a payment.
+
+    Only organizers put the id in the path.
+    """
     paths = (exchange.path for exchange in exchanges if exchange.path.startswith("/v1/registrations/reg_"))
-    return {path.split("/")[3] for path in paths if path.endswith("/confirm")}
+    return {path.split("/")[3] for path in paths if path.endswith(("/confirm", "/move", "/seats"))}
 
 
 async def _check_draws(run: FinishedRun, lists: Mapping[str, ClosedEntryList]) -> list[str]:

@@ -9,7 +9,7 @@ from typing import Any
 from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import Cluster
 from veltrix.lab.simulator.exchanges import Exchange
-from veltrix.lab.simulator.workload import ask_until_answered
+from veltrix.lab.simulator.workload import DECISION_TIMEOUT_S, ask_until_answered
 
 
 class Office:
@@ -51,7 +51,8 @@ class Office:
     async def retry_failed_orders(self, random: LightRandom) -> None:
         """Repeat the orders that got a refusal or no answer, once everything is healthy."""
         for request in self._failed_orders:
-            await ask_until_answered(self._cluster, random, "organizer", "POST", *request)
+            until_s = self._cluster.loop.time() + DECISION_TIMEOUT_S
+            await ask_until_answered(self._cluster, random, "organizer", "POST", *request, until_s=until_s)
 
     async def _post(self, random: LightRandom, path: str, body: Any) -> Any:
         headers = self._headers | {

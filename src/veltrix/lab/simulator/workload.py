@@ -385,10 +385,14 @@ async def ask_until_answered(
     body: Any,
     headers: dict[str, str],
     empty: Any = None,
+    *,
+    until_s: float = 0.0,
 ) -> Any:
     """Repeat a request at any process until it is answered. Returns None without an answer or after a
-    refusal, and `empty` for a success without a body."""
-    for _ in range(TRIES):
+    refusal, and `empty` for a success without a body. It gives up after `TRIES`, but not before `until_s`."""
+    tries = 0
+    while tries < TRIES or cluster.loop.time() < until_s:
+        tries += 1
         hosts = [host for host in cluster.hosts.values() if host.kind == "registration"]
         response = await cluster.request(
             client, random.choice(hosts), method, path, body, headers, REQUEST_TIMEOUT_S

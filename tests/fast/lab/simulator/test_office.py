@@ -35,6 +35,15 @@ def test_invariants_hold_while_the_organizer_overtakes(monkeypatch, full: bool):
     assert any("a newcomer gets seats" in complaint for complaint in complaints_without_choice)
 
 
+@pytest.mark.parametrize(
+    "seed",
+    [1799159000043, 1799165062379, 1799165062957],
+    ids=["paused waitlist with slots", "order at a cut-off owner", "unpaid ticket from the organizer"],
+)
+def test_invariants_hold_for_seeds_that_once_failed(seed: int):
+    assert run(seed).complaints == []
+
+
 def test_invariants_hold_while_tickets_end_early(monkeypatch, full: bool):
     """The same run must break the invariants if an ended ticket keeps its price."""
     seeds_with_ends = set()
