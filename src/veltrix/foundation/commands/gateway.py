@@ -63,8 +63,11 @@ _RETRY_AFTER_HALT_S: Final = 30
 _RETRY_AFTER_MAX_S: Final = 30
 _RETRY_AFTER_UPGRADE_S: Final = 60
 _ADOPTION_POLL_S: Final = 0.1
-_UNKNOWN_APPEND_WAIT_S: Final = 0.5
-"""How long to wait after a timed-out append for a reply, which would prove that the append succeeded."""
+_UNKNOWN_APPEND_WAIT_S: Final = 0.15
+"""How long to wait after a timed-out append for a reply, which would prove that the append succeeded.
+
+Without a reply, this time delays the client's retry.
+"""
 RULES_ADOPTION_WAIT_S: Final = 5.0
 """How long to wait for a partition to adopt a rules version: enough for a new partition, not an upgrade."""
 _NO_WAITERS: Final[DeadlineGroup] = {}
