@@ -33,7 +33,13 @@ LATE_BINDING = {
     "request, like its `key`",
 }
 # Files whose functions are named after public codes, which need not be the glossary's terms.
-NAMED_AFTER_CODES = ("tests/fast/foundation/web/test_problems.py", "tests/support/tasks/causes.py")
+WITH_PUBLISHED_NAMES = (
+    "tests/fast/foundation/web/test_problems.py",
+    "tests/support/clients/flows/openapi_generator.py",
+    "tests/support/clients/flows/openapi_python_client.py",
+    "tests/support/tasks/causes.py",
+)
+"""These files take names from the API's codes and schemas, which keep their earlier terms."""
 
 
 def python_files(*folders: str) -> list[Path]:
@@ -77,7 +83,7 @@ def rules_for(path: Path) -> Iterator[tuple[str, Iterator[str]]]:
     if not path.is_relative_to(ROOT / "tests"):
         yield "long functions", (f"{name}: {lines}" for name, lines in rules.long_functions(source))
     yield "exemptions", rules.exemption_findings(source)
-    if below_root(path) not in NAMED_AFTER_CODES:
+    if below_root(path) not in WITH_PUBLISHED_NAMES:
         yield "old names", names.python_findings(source)
 
 
