@@ -41,9 +41,10 @@ async def place_random_orders(event, random, has_extras):
     """Place orders, and change some, so that they differ from what was ordered."""
     for name in ("Ada", "Bob", "Cleo", "Dan"):
         order = await buy(event, *random_items(random, has_extras), name=name)
+        has_ticket = any(item["category"] != "gift" for item in order["seats"])
         if random.random() < 0.4:
             await act(event, order, "cancel", seat=random.choice(order["seats"])["number"])
-        elif random.random() < 0.4:
+        elif random.random() < 0.4 and has_ticket:  # a donation cannot be transferred
             await act(
                 event, order, "transfer", contact={"name": "Eve", "email": f"{name}.friend@example.org"}
             )
