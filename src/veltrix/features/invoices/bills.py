@@ -18,6 +18,7 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.commands import IssueInvoice
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.money.invoicing import (
     InvoiceCharges,
     amounts_of,
@@ -176,13 +177,16 @@ class Bill:
         # A sample is never issued, and a receipt has to wait for the payment that it confirms.
         if is_sample or (invoice_request.receipt and self.is_unpaid):
             return False
-        held = [
-            registration for registration in registrations if registration.status is RegistrationStatus.HELD
-        ]
+        held = [part.registration for part in self.all_parts if self._awaits_confirmation(part)]
         # Held (reserved, unpaid) registrations are invoiced only if they await a bank transfer. An order of
         # several occurrences (`is_booking`) must also hold all of them, and have asked its buyer to pay.
         is_order_complete = self.parts.is_payment_requested or not self.parts.is_booking
         return not held or (is_order_complete and all(map(is_billable, held)))
+
+    def _awaits_confirmation(self, part: Part) -> bool:
+        """Whether a part is held. At a cancelled event, a registration stays held even if all is paid."""
+        is_cancelled = part.cached_event.event.status is EventStatus.CANCELLED
+        return part.registration.status is RegistrationStatus.HELD and (self.is_unpaid or not is_cancelled)
 
     def sample_invoice(self) -> Invoice | None:
         """Return the sample that replaces the requested invoice once the order is paid in test mode."""

@@ -177,6 +177,23 @@ async def test_cancelled_date_can_be_rebooked_even_if_rebooking_is_disabled():
         assert moved.status_code == 303, moved.text
 
 
+async def test_hold_at_a_cancelled_date_does_not_delay_the_invoice_of_the_new_date():
+    async with online_shop() as (platform, _, _):
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **ONLINE)
+        created = (await platform.register(events[0], order_body("Ada", invoice={}))).json()
+        path = f"/v1/registrations/{created['registration']['id']}"
+        assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
+        assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": 2500})).is_success
+        assert (await submit_date_change(platform, created["link"], events[1])).status_code == 303
+        assert (await fetch_registration(platform, created["link"]))["status"] == "held"
+
+        async def invoices():
+            return (await platform.organizer.get(f"{path}/invoices")).json()["items"]
+
+        assert [invoice["total_minor"] for invoice in await eventually(invoices)] == [2500]
+
+
 async def test_rebooking_after_a_refund_requires_a_new_payment():
     async with running_platform() as platform:
         _, events = await create_rebookable_series(
