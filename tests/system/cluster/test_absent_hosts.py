@@ -5,6 +5,7 @@ Only limits differ from production: alerts take seconds, and PostgreSQL keeps a 
 
 import asyncio
 import json
+import re
 import signal
 import time
 from contextlib import asynccontextmanager
@@ -17,6 +18,7 @@ from tests.support.cluster.guide import PUBLIC_URL, blocks, install_programs, pr
 from tests.support.cluster.guide_sale import open_sale, set_up
 from tests.support.cluster.machines import NAMES
 from tests.support.cluster.releases import RELEASES, check_out
+from tests.support.docs import pages
 from tests.support.docs.server.debian import debian
 from veltrix.lab.load.client import ClientError
 
@@ -231,6 +233,9 @@ async def update_from_1_0_0(site):
 
     await site.follow("Generate the files")
     await site.shell("on_one veltrix-host prepare")
+    update_page = pages.read(pages.DOCS / "operators/updating.md")
+    for command in re.findall(r"`(veltrix-host patronictl edit-config [^`]+)`", update_page):
+        await site.shell(f"on_one {command}")
     await site.follow("Change settings or renew certificates")
     assert await live_settings(site) == settings_of_new_cluster
 

@@ -192,6 +192,8 @@ async def test_single_replica_keeps_its_data_through_a_deleted_pod_and_a_restore
     await follow(node, "Restore the single replica")
     await wait_for_pods(node, shop, 1)
     assert await shop.statuses(links) == ["confirmed"] * 2
+    assert "Concert" not in await browser.open("/console"), "a restore without later data ends all sign-ins"
+    browser = await sign_in(node, client, notes)
     assert "Concert" in await browser.open("/console")
     assert "VERDICT PASS" in await node.shell(f"{EXEC} veltrix audit")
     await assert_prometheus_discovers(node, shop, client, {"embedded": 1})
