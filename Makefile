@@ -210,7 +210,7 @@ compare: $(DEV) ## measure Veltrix beside pretix and draw the README's chart, wi
 
 # FAULTS="nothing processing-stop" selects faults, and RATE=50 fixes the browsers a second. HOSTS=3 needs strace.
 MAIN_FAULTS := nothing processing-kill processing-stop registration-kill kafka-leader-kill postgres-primary-kill \
-	postgres-node-kill etcd-leader-kill everything-kill
+	postgres-node-kill postgres-node-kill-again etcd-leader-kill everything-kill
 HOST_FAULTS := disk-slow host-cut host-deaf host-mute host-slow
 FAULTS ?= $(if $(ALL),,$(MAIN_FAULTS) $(if $(filter-out 0,$(HOSTS)),$(HOST_FAULTS)))
 REHEARSE = PYTHONDONTWRITEBYTECODE= exec $(BIN)/veltrix cluster rehearse --events 2 --allow-slow \
