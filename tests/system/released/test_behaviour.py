@@ -33,7 +33,7 @@ from tests.support.released.write_rules import recorded_log
 from veltrix import __version__
 from veltrix.lab.simulator.explore import FIRST_DISASTER_SEED, seeds_with
 
-SEEDS = (0, 9)
+SEEDS = (0, 6, 9)
 """The random stories of a normal run. A full run uses all seeds below `FULL_RUN_SEED_COUNT`."""
 FULL_RUN_SEED_COUNT = 24
 UNRECORDED_SEED = 5_000
