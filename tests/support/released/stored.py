@@ -357,6 +357,12 @@ CORRECTED = [
         )
     ),
     ExpectedChange(
+        "The task after a restore did not ask for a check of who has access.",
+        "/v1/tasks",
+        r"tasks\[\]\.text",
+        inserted=", so check your members and API keys",
+    ),
+    ExpectedChange(
         "A missing required file is a task.",
         "/v1/tasks",
         r"tasks\[\]",
