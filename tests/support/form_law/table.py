@@ -171,6 +171,7 @@ EXCEPTIONS = {
     "saveSetting refunds: (terms changes back|(returning_until|back.*) is lost).*": "A preset sets them.",
     r"saveTickets \S+: (x0.seats|seats_each) is saved as '', .*": _DEFAULT,
     "saveTickets [bc]-row: .0.kind changes .0.value .* to ''": "Some kinds of code have no amount.",
+    "saveTickets t-row: t..members is saved as '', .*": "Adding the option again preselects the only list.",
     "saveTickets t-row: t..admits is never saved.*": "The size of a group is fixed once it is published.",
     "saveWebsite: sites is refused with 200 .*": "The limit is that of one address.",
     "writeMessage preview: as is lost .*": "The changed filters no longer select that person.",
