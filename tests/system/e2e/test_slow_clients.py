@@ -51,7 +51,7 @@ async def register_with_retry(url: str, event: str) -> int:
 async def test_slow_clients_lock_nobody_out(tmp_path: Path) -> None:
     """There are more slow clients than file descriptors.
 
-    The log reports that once, and `doctor` has a remedy.
+    Each HTTP process that is affected logs that once, and `doctor` has a remedy.
     """
     ulimit_prefix = ("sh", "-c", f'ulimit -n {OPEN_FILES_MAX}; exec "$@"', "sh")
     platform = ServerProcess(tmp_path / "data", ulimit_prefix)
@@ -66,10 +66,12 @@ async def test_slow_clients_lock_nobody_out(tmp_path: Path) -> None:
         [warning] = [check for check in checks if (check["name"], check["state"]) == ("registration", "poor")]
         assert "all connections that the open-file limit allows are taken" in warning["said"]
         assert "ulimit -n" in warning["remedy"]
+        http_processes = len(platform.children("http")) or 1
     finally:
         for client in crowd:
             client.cancel()
         await asyncio.gather(*crowd, return_exceptions=True)
         await platform.stop()
     lines = [json.loads(line) for line in platform.tail if "connections_limited" in line]
-    assert [line["reason"] for line in lines] == ["full"]
+    assert {line["reason"] for line in lines} == {"full"}
+    assert len(lines) <= http_processes

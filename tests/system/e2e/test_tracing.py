@@ -189,8 +189,9 @@ async def test_failing_collector_drops_spans_without_affecting_requests(
                 page = (await http.get("/metrics")).text
                 if 'veltrix_spans_total{outcome="dropped"} 0.0' not in page:
                     break
-        processes = len(platform.children())
+        processes = 1 + len(platform.children())
+        maybe_idle = len(platform.children("http")[1:])  # one HTTP process may have received all requests
     finally:
         assert await platform.stop() == 0
     warnings = [line for line in platform.tail if "spans do not reach the collector" in line]
-    assert len(warnings) == 1 + processes, "expected one warning per process"
+    assert processes - maybe_idle <= len(warnings) <= processes, "expected one warning per process with spans"
