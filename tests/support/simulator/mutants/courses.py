@@ -49,8 +49,8 @@ MUTANTS = (
         "a newcomer gets seats",
         Patch(
             "veltrix.domain.rules.granting",
-            "    if context.can_seat(event.need_of(",
-            "    if waitlist_promotion.has_room(event.free_seats(), event.need_of(",
+            "    if context.can_seat(event.need_of(after.ticket_kinds()), skips_queue=context.skips_queue):",
+            "    if context.can_seat(event.need_of(after.ticket_kinds()), skips_queue=True):",
         ),
         faults=HARMLESS_FAULTS,
     ),
