@@ -37,6 +37,7 @@ from tests.support.engines import (
 )
 from veltrix.lab.cluster import etcd, kafka, postgres
 from veltrix.lab.cluster.tools import EngineMissing, Tools, unprivileged_account
+from veltrix.ops.preflight.kafka import SESSION_MAX_MS
 from veltrix.ops.setup.cluster_files.generator import format_assignments
 from veltrix.ops.setup.cluster_files.kafka import KafkaNode
 from veltrix.ops.setup.cluster_files.kafka import properties as kafka_properties
@@ -54,10 +55,14 @@ failed_starts: list[str] = []
 def _kafka(tools: Tools, directory: Path, stack: ExitStack) -> tuple[RunningProcess, int]:
     node = KafkaNode(id=1, host=HOST, port=free_port(), controller_port=free_port(), directory=directory)
     configuration = directory / "server.properties"
-    configuration.write_text(format_assignments(kafka_properties(node, [node])))
-    with configuration.open("a", encoding="utf-8") as file:  # so that a test can restrict its clients
-        file.write("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n")
-        file.write("allow.everyone.if.no.acl.found=true\n")
+    settings = kafka_properties(node, [node]) | {
+        # With a short session, a busy machine fences the broker, and no other broker can take over.
+        "broker.session.timeout.ms": str(SESSION_MAX_MS),
+        # A test can restrict its clients.
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found": "true",
+    }
+    configuration.write_text(format_assignments(settings))
     initialize = kafka.format_command(tools, configuration, "VeltrixTestsAAAAAAAAAA")
     start = kafka.start_command(tools, configuration, heap_mib=256)
     return stack.enter_context(
