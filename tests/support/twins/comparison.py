@@ -48,6 +48,9 @@ class _Masks(Transcript):
         return self.masked(output.content(self._own_mask))
 
     def masked(self, value: Any) -> Any:
+        if isinstance(value, dict) and value.get("kind") == "day_refund" and "counts" in value:
+            # The day's cancellation job runs concurrently, and either job may reach an order first.
+            value = value | {"done": "COUNT", "counts": "COUNTS"}
         if not isinstance(value, str):
             return super().masked(value)
         if value not in self._texts:

@@ -53,7 +53,7 @@ TWINS = {
     ),
     "restart": Twin(
         Restarting,
-        seeds=(5045, 720004, 720008, 720011, 740122, 332776776),
+        seeds=(5045, 720004, 720008, 720011, 740122, 332776776, 271082005),
         may_differ=(
             ExpectedChange(
                 "A worker repeats an interrupted command, and a person's export lists all that is stored.",
