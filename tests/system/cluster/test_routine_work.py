@@ -1,6 +1,7 @@
 """Measures the buyers' waits during routine work on three deployed hosts; run it with `make bench-hosts`.
 
 The waits are printed, not asserted. The test fails if a buyer gets no ticket, or sees an error page.
+As in a rehearsal, the load is halved up to twice if buyers wait without any work.
 """
 
 # ruff: noqa: T201 - the measurements are printed
@@ -10,6 +11,7 @@ import os
 import time
 import zipfile
 from collections import defaultdict
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -24,6 +26,7 @@ from tests.support.cluster.shared_cores import used_cores
 from tests.support.docs.server.debian import debian
 from tests.support.paths import ROOT
 from veltrix.lab.rehearsal.cpu_pressure import CpuPressure
+from veltrix.lab.rehearsal.journeys import fit_rate
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(14_400)]
 
@@ -37,7 +40,7 @@ COMMANDS = {
 WORKS = os.environ.get("WORKS", "").split() or list(COMMANDS)
 REPEAT = int(os.environ.get("REPEAT", "1"))
 JOURNALS = ROOT / "var/bench-hosts"
-BROWSERS_PER_S = 1
+MAX_BROWSERS_PER_S = 1
 LIMIT_S = 5
 SETTLING_S = 30
 """After a start, registration goes on reading the log for about 20 s."""
@@ -63,13 +66,13 @@ async def measure_idle_hosts(machines):
     return max(totals)
 
 
-async def measure(sale, work):
+async def measure(sale, work, browsers_per_s):
     """Return the longest wait in seconds."""
     site, pressure, began_s, reports = sale.site, CpuPressure(), time.monotonic(), []
     if work == "update":
         change_package(site)
     async with paying_browsers(
-        PUBLIC_URL, sale.shop, sale.api_key, site.provider, reports.append, BROWSERS_PER_S
+        PUBLIC_URL, sale.shop, sale.api_key, site.provider, reports.append, browsers_per_s
     ):
         await site.shell(f"nice {COMMANDS[work]}")  # an operator's computer takes no CPU from the hosts
     (waits,), share = reports, pressure.share()
@@ -78,7 +81,7 @@ async def measure(sale, work):
     return waits.longest_first_s[0]
 
 
-def print_table(waits_s_by_work, idle_cores):
+def print_table(waits_s_by_work, browsers_per_s, idle_cores):
     """Print rows for the table in docs/operators/recovery.md."""
     print("| work | early failover | browsers/s | API/s | runs | longest wait | limit | verdict |")
     print("|---" * 8 + "|")
@@ -86,7 +89,7 @@ def print_table(waits_s_by_work, idle_cores):
         longest_s = max(waits_s)
         verdict = "PASS" if longest_s <= LIMIT_S else "SLOW"
         print(
-            f"| {work} | on | {BROWSERS_PER_S} | 0 | {len(waits_s)} | {longest_s} | {LIMIT_S} | {verdict} |"
+            f"| {work} | on | {browsers_per_s} | 0 | {len(waits_s)} | {longest_s} | {LIMIT_S} | {verdict} |"
         )
     print(f"Three idle hosts use {idle_cores:.2f} cores, with Prometheus and Alertmanager on each.")
 
@@ -112,11 +115,12 @@ async def test_everybody_gets_a_ticket_during_routine_work(engine_tools, monkeyp
             sale, waits_s_by_work = await open_sale(site), defaultdict(list)
             await sale.buy()
             idle_cores = await measure_idle_hosts(site.machines)
+            browsers_per_s = await fit_rate(MAX_BROWSERS_PER_S, partial(measure, sale, "control"), print)
             try:
                 for work in WORKS * REPEAT:
-                    longest_s = await measure(sale, work)
+                    longest_s = await measure(sale, work, browsers_per_s)
                     waits_s_by_work[work].append(longest_s)
             finally:
-                print_table(waits_s_by_work, idle_cores)
+                print_table(waits_s_by_work, browsers_per_s, idle_cores)
                 keep_journals(site.machines, JOURNALS)
             await sale.assert_works()
