@@ -52,6 +52,11 @@ async def deploy_release(site):
     )
 
 
+async def pin_rules(site, version):
+    """Without a pin, an update adopts the new rules, and the cluster cannot go back."""
+    await site.shell(f"on_one veltrix cluster settings set processing.rules_version={version}")
+
+
 async def count_hosts_with(site, version, program="veltrix"):
     return (await site.shell(f"on_all {program} --version")).count(version)
 
@@ -118,6 +123,7 @@ async def test_early_failover_is_suspended_while_an_update_replaces_patroni(engi
     async with empty_hosts(engine_tools, monkeypatch, WITH_PATRONI_4_1_5) as site:
         set_early_failover(site, is_on=True)
         await deploy_release(site)
+        await pin_rules(site, 15)
         sale = await open_sale(site)
         await wait_until_armed(sale)
 
@@ -145,7 +151,7 @@ async def test_election_is_early_only_while_all_hosts_have_the_fence(engine_tool
     async with empty_hosts(engine_tools, monkeypatch, RELEASES["1.1.0"]) as site:
         await deploy_release(site)
         assert await count_hosts_with(site, "1.1.0") == len(NAMES)
-        await site.shell("on_one veltrix cluster settings set processing.rules_version=14")
+        await pin_rules(site, 14)
         sale = await open_sale(site)
 
         set_early_failover(site, is_on=True)
