@@ -25,8 +25,7 @@ from veltrix.app.failover.state import PATRONI_VERSION
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(7200)]
 
 SETTING = "\nearly_failover = true\n"
-WITH_PATRONI_4_1_5 = "67cc7e16"
-"""The commit of release 1.2.0."""
+WITH_PATRONI_4_1_5 = RELEASES["1.2.0"]
 PATRONI = "/opt/patroni/bin/patroni"
 UPDATE = "Update Veltrix or its settings"
 

@@ -1,7 +1,7 @@
 """Measures the buyers' waits during routine work on three deployed hosts; run it with `make bench-hosts`.
 
 The waits are printed, not asserted. The test fails if a buyer gets no ticket, or sees an error page.
-As in a rehearsal, the load is halved up to twice if buyers wait without any work.
+As in a rehearsal, the load is halved up to twice if buyers wait too long in a control run.
 """
 
 # ruff: noqa: T201 - the measurements are printed
@@ -94,6 +94,18 @@ def print_table(waits_s_by_work, browsers_per_s, idle_cores):
     print(f"Three idle hosts use {idle_cores:.2f} cores, with Prometheus and Alertmanager on each.")
 
 
+async def measure_works(sale):
+    idle_cores = await measure_idle_hosts(sale.site.machines)
+    browsers_per_s = await fit_rate(MAX_BROWSERS_PER_S, partial(measure, sale, "control"), print)
+    waits_s_by_work = defaultdict(list)
+    try:
+        for work in WORKS * REPEAT:
+            longest_s = await measure(sale, work, browsers_per_s)
+            waits_s_by_work[work].append(longest_s)
+    finally:
+        print_table(waits_s_by_work, browsers_per_s, idle_cores)
+
+
 def keep_journals(machines, folder):
     for name in NAMES:
         (folder / f"{name}.log").write_text(machines.run(name, "journalctl --output short-precise").stdout)
@@ -112,15 +124,10 @@ async def test_everybody_gets_a_ticket_during_routine_work(engine_tools, monkeyp
         ):
             mirror.publish_grafana(version=1)
             await site.follow("Deploy")
-            sale, waits_s_by_work = await open_sale(site), defaultdict(list)
+            sale = await open_sale(site)
             await sale.buy()
-            idle_cores = await measure_idle_hosts(site.machines)
-            browsers_per_s = await fit_rate(MAX_BROWSERS_PER_S, partial(measure, sale, "control"), print)
             try:
-                for work in WORKS * REPEAT:
-                    longest_s = await measure(sale, work, browsers_per_s)
-                    waits_s_by_work[work].append(longest_s)
+                await measure_works(sale)
             finally:
-                print_table(waits_s_by_work, browsers_per_s, idle_cores)
                 keep_journals(site.machines, JOURNALS)
             await sale.assert_works()
