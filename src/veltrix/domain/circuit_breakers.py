@@ -138,8 +138,8 @@ def send_allowance(paced_ms: float, now_ms: int, rate_per_s: float, burst: int) 
     """Return how many notices the rate limit allows now, by the generic cell rate algorithm.
 
     `paced_ms` is the time at which the notices sent so far would have finished at exactly `rate_per_s`. It
-    may run ahead of the clock by `burst` notices. The PostgreSQL function `notification.claim` computes the
-    same.
+    may run ahead of the clock by `burst` notices. The PostgreSQL function `notification.claim_from` computes
+    the same.
     """
     interval_ms = 1000 / rate_per_s
     # Adding 1e-6 keeps a floating-point error from rounding a whole number down.

@@ -58,7 +58,7 @@ DELETE FROM registration.order_totals;
 UPDATE notification.tallies SET pending = 0, attempting = 0, accepted = 0, refused = 0, unknown = 0,
     suppressed = 0, dead = 0, expired = 0;
 UPDATE notification.progress SET seq = 0, place = 0;
-UPDATE outreach.revisions SET revision = 0, orders = 0;
+UPDATE outreach.revisions SET revision = 0;
 """
 
 _prepared: set[PostgresServer] = set()

@@ -218,10 +218,7 @@ class DatabaseImport:
                     f"SELECT setval(pg_get_serial_sequence('notification.{table}', 'place'), "
                     f"(SELECT coalesce(max(place), 0) + 1 FROM notification.{table}), false)"
                 )
-            await self._connection.execute(
-                "UPDATE outreach.revisions SET revision = revision + 1, "
-                "orders = (SELECT coalesce(max(seq), 0) FROM outreach.orders)"
-            )
+            await self._connection.execute("UPDATE outreach.revisions SET revision = revision + 1")
             await self._connection.execute("DELETE FROM ledger.partitions")
             await self._connection.copy_records_to_table("partitions", schema_name="ledger", records=rows)
         await self._connection.execute("ANALYZE")

@@ -19,7 +19,7 @@ from veltrix.ports.errors import Mismatch
 # The schema versions of version 0.1.0, which used Alembic. No migration here leads to them.
 _BASELINE_STEPS: Final = {"platform": "p0016", "vault": "v0001"}
 # The schema has only had additions since these steps. A removal raises its database's entry.
-_OLDEST_COMPATIBLE: Final = {"platform": "p0022", "vault": "v0001"}
+_OLDEST_COMPATIBLE: Final = {"platform": "p0030", "vault": "v0001"}
 _GRANT: Final = re.compile(r"^(?:GRANT|REVOKE)\b[^;]*;", re.MULTILINE)
 
 

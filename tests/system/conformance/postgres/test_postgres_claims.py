@@ -1,4 +1,4 @@
-"""Tests claims of notices on a real PostgreSQL server: their work, and claims during a rolling update."""
+"""Tests claims of notices on a real PostgreSQL server: their work, and concurrent claims."""
 
 from __future__ import annotations
 
@@ -16,15 +16,14 @@ from tests.support.conformance.on_postgres import ClosingNotices, open_pool
 from tests.support.conformance.postgres_faults import superuser
 from tests.support.engines import PostgresServer
 from veltrix.adapters.postgres.connections import Connection
-from veltrix.adapters.postgres.deliveries import NOTICE_COLUMNS
-from veltrix.adapters.postgres.notices import NOTICE_LISTING_ENTRIES_MAX, NOTICE_LISTING_REUSE_MS
+from veltrix.adapters.postgres.notices import (
+    NOTICE_LISTING_ENTRIES_MAX,
+    NOTICE_LISTING_REUSE_MS,
+    PostgresNotices,
+)
 from veltrix.adapters.postgres.roles import NOTIFICATION
-from veltrix.ports.notification.notices import ClaimedNotice, Notice, NoticeStatus
+from veltrix.ports.notification.notices import ClaimedNotice, NoticeStatus
 
-CLAIM_OF_1_0_0 = f"""
-SELECT fence, {NOTICE_COLUMNS}
-FROM notification.claim(100, 4, 1000, '', '', '', '{{}}', '{{}}', '{{}}', '{{}}', '{{}}', 4, 0, 1, false)
-"""
 ROWS_READ = (
     "SELECT notification.entries_read() + pg_stat_get_xact_tuples_returned('notification.notices'::regclass)"
 )
@@ -111,22 +110,19 @@ async def test_claims_share_one_pass_over_the_sent_mails_that_a_snapshot_keeps(
         assert claim.notice == ticket
 
 
-async def test_dispatchers_of_two_releases_send_each_mail_once_and_in_sequence(store: CountingNotices):
+async def test_two_dispatchers_send_each_mail_once_and_in_sequence(store: CountingNotices):
     changes = [*mails("acme", "event_changed", 40), *mails("other", "event_changed", 40)]
     tickets = [replace(mail, id=f"{mail.id}+", partition=1, kind="promoted") for mail in changes[::-2]]
     await enqueue_notices(store, *changes, *tickets)
     sent: list[str] = []
-
-    async def claim_as_1_0_0() -> list[ClaimedNotice]:
-        rows = await store._write(CLAIM_OF_1_0_0, ())
-        return [ClaimedNotice(Notice.from_row(fields), 1, fence + 1) for fence, *fields in rows]
+    other = PostgresNotices(store._postgres)
 
     async def dispatch(claimed: list[ClaimedNotice]) -> None:
         sent.extend(claim.notice.id for claim in claimed)
         await accept(store, claimed)
 
-    while any(claims := await asyncio.gather(claim_as_1_0_0(), store.claim(100, 4, LEASE_MS))):
-        assert all(claims) or sent, "both releases get mails"
+    while any(claims := await asyncio.gather(other.claim(100, 4, LEASE_MS), store.claim(100, 4, LEASE_MS))):
+        assert all(claims) or sent, "both dispatchers get mails"
         await asyncio.gather(*map(dispatch, claims))
     assert sorted(sent) == sorted(mail.id for mail in (*changes, *tickets))
     assert all(sent.index(ticket.id.removesuffix("+")) < sent.index(ticket.id) for ticket in tickets)

@@ -325,7 +325,10 @@ async def test_status_counters_match_the_rows_after_concurrent_dispatch(
 
 
 CLAIM_FOUR_NOTICES = """
-SELECT id FROM notification.claim(100, 4, 1000, '', '', '', '{}', '{}', '{}', '{}', '{}', 4, 0, 1, false)
+SELECT (claimed).id
+FROM notification.due_lanes(100, '', '', '', '{}', '{}', false),
+    notification.claim_from(100, 4, 1000, l_due_ms, l_place, l_name, l_target,
+        '{}', '{}', '{}', '{}', 4, 0, 1)
 """
 
 

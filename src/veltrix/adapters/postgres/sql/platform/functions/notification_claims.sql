@@ -347,18 +347,6 @@ BEGIN
 END
 $$;
 
--- The claim of releases up to 1.0.0, whose processes keep no turns: by priority, and then by due time.
-CREATE OR REPLACE FUNCTION notification.claim(
-    p_now_ms bigint, p_limit integer, p_lease_ms bigint, p_lost text, p_held text, p_disabled text,
-    s_name text[], s_most integer[], s_rate double precision[], s_burst integer[], s_hold boolean[],
-    o_most integer, o_rate double precision, o_burst integer, o_hold boolean
-) RETURNS SETOF notification.notices LANGUAGE sql AS $$
-    SELECT (claimed).*
-    FROM notification.due_lanes(p_now_ms, p_lost, p_held, p_disabled, s_name, s_hold, o_hold),
-        notification.claim_from(p_now_ms, p_limit, p_lease_ms, l_due_ms, l_place, l_name, l_target,
-            s_name, s_most, s_rate, s_burst, o_most, o_rate, o_burst)
-$$;
-
 -- Records results whose fence still holds, with their attempts. Keeps the last `p_kept` attempts of a notice.
 CREATE OR REPLACE FUNCTION notification.finish(
     p_id text[], p_fence bigint[], p_status text[], p_next_ms bigint[], p_detail text[],

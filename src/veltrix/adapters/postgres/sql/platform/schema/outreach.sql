@@ -3,8 +3,8 @@
 
 CREATE SCHEMA outreach;
 
--- One row. `revision` rises with every change of settings, so that readers notice it cheaply; `orders` is the
--- number of the last admin action.
+-- One row. `revision` rises with every change of settings, so that readers notice it cheaply. Nothing reads
+-- `orders`, but `veltrix move` of step p0030 writes it.
 CREATE TABLE outreach.revisions (
     one boolean PRIMARY KEY DEFAULT true CHECK (one),
     revision bigint NOT NULL DEFAULT 0,
@@ -77,15 +77,6 @@ CREATE TABLE outreach.orders (
     request text COLLATE "C" NOT NULL
 );
 CREATE UNIQUE INDEX orders_of_requests ON outreach.orders (request) WHERE request <> '';
-
--- Keeps the number of the last admin action for processes of earlier releases.
-CREATE FUNCTION outreach.count_orders() RETURNS trigger LANGUAGE plpgsql AS $$
-BEGIN
-    UPDATE outreach.revisions SET orders = (SELECT coalesce(max(seq), 0) FROM outreach.orders);
-    RETURN NULL;
-END
-$$;
-CREATE TRIGGER count_orders AFTER INSERT ON outreach.orders EXECUTE FUNCTION outreach.count_orders();
 
 GRANT USAGE ON SCHEMA outreach TO veltrix_registration, veltrix_notification;
 GRANT SELECT ON ALL TABLES IN SCHEMA outreach TO veltrix_registration, veltrix_notification;
