@@ -40,7 +40,7 @@ from veltrix.adapters.memory import (
 )
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain.credentials import Signer
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
 from veltrix.domain.values import replace

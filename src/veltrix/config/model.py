@@ -204,7 +204,7 @@ class Processing:
         "How often Veltrix checks for due work, such as holds that expire.",
     )
     rules_version: int = setting(
-        Integer(1, limits.NEWEST_RULES),
+        Integer(limits.BASE_RULES, limits.NEWEST_RULES),
         limits.NEWEST_RULES,
         "Newest rules version that partitions use. Processes cannot decide partitions with a newer version "
         "than they support: keep the old value until all processes are upgraded and you no longer need to "

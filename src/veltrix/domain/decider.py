@@ -6,7 +6,8 @@ the state. A seat is now free, so a second fact promotes Ben. The caller gets bo
 `Decision`, which says that the command was accepted.
 
 Replaying a log must give the same results. Time therefore comes from the log's timestamps (`log_time`), and a
-partition keeps its numbered version of the business rules until an `AdoptRules` command changes it.
+partition keeps its numbered version of the business rules until an `AdoptRules` command changes it. Only the
+versions in `RULES` decide. What older ones decided is sealed, and the commands after it get `BASE_RULES`.
 """
 
 from __future__ import annotations
@@ -33,11 +34,12 @@ from veltrix.domain.outcomes import KEY_SEPARATOR, Decision, Outcome, Refusal, S
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.draws.drawing import is_drawing
 from veltrix.domain.rules.draws.guard import guard_entries
-from veltrix.domain.rules.legacy.table import LEGACY_RULES
+from veltrix.domain.rules.granting import promotions
 from veltrix.domain.rules.lookup import further_facts
-from veltrix.domain.rules.rule_set import RuleSet, Step, Steps
-from veltrix.domain.rules.table import CURRENT_RULES
-from veltrix.domain.rules_versions import Since, as_read_by
+from veltrix.domain.rules.posting import complete_fact
+from veltrix.domain.rules.rescheduling import pending_commands
+from veltrix.domain.rules.table import STEPS, Step, Steps
+from veltrix.domain.rules_versions import NEW_COMMANDS, as_read_by
 from veltrix.domain.state import EventState, PartitionState, evolve
 
 
@@ -59,8 +61,11 @@ class Judgement:
 def _adopt_rules(context: Context, body: AdoptRules) -> StepResult:
     if body.version not in RULES:
         raise RulesUnknown(f"partition {context.state.partition} is to adopt rules version {body.version}")
-    organizer = context.envelope.organizer
-    return StepResult([Fact(FactKind.RULES_ADOPTED, "", organizer, rules_version=body.version)])
+    return StepResult([_adoption(body.version, context.envelope.organizer)])
+
+
+def _adoption(version: int, organizer: str = "") -> Fact:
+    return Fact(FactKind.RULES_ADOPTED, "", organizer, rules_version=version)
 
 
 def _correct_time(context: Context, body: CorrectTime) -> StepResult:
@@ -68,23 +73,16 @@ def _correct_time(context: Context, body: CorrectTime) -> StepResult:
     return StepResult([])
 
 
-def _with_partition_steps(rules: RuleSet, version: int) -> RuleSet:
-    """Return the rules with added handlers for the commands that concern the whole partition."""
-    steps: Steps = {**rules.steps, AdoptRules: _adopt_rules}
-    if version >= Since.TIME_CORRECTION:
-        steps[CorrectTime] = _correct_time
-    return replace(rules, steps=steps)
+def _steps_of(version: int) -> Steps:
+    """Return the handlers of the commands that a rules version knows."""
+    steps: Steps = {**STEPS, AdoptRules: _adopt_rules, CorrectTime: _correct_time}
+    return {kind: step for kind, step in steps.items() if NEW_COMMANDS.get(kind, version) <= version}
 
 
-NEWEST_RULES = limits.NEWEST_RULES
-"""The newest rules version that this process supports."""
-assert max(LEGACY_RULES) + 1 == min(CURRENT_RULES), "the current rules follow the frozen ones"
-
-RULES: dict[int, RuleSet] = {
-    version: _with_partition_steps(rules, version)
-    for version, rules in (LEGACY_RULES | CURRENT_RULES).items()
+RULES: dict[int, Steps] = {
+    version: _steps_of(version) for version in range(limits.BASE_RULES, limits.NEWEST_RULES + 1)
 }
-"""All rules versions that logs may contain. A released one is never changed or removed."""
+"""The rules versions that this process supports."""
 
 PROMOTION_TRIGGERS = frozenset(
     {
@@ -133,45 +131,44 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     Everything that `collect_needs` lists for the command must be loaded. Raises `RulesUnknown` for an
     unsupported rules version. Any other exception is a bug; the caller then sets the record aside.
     """
-    rules_version = state.rules_version
-    rules = RULES.get(rules_version)
-    step = None if rules is None else rules.steps.get(type(envelope.body))
-    if step is None and rules is not None:  # the rules version is known, but predates this kind of command
+    rules_version = state.rules_in_force
+    steps = RULES.get(rules_version)
+    step = None if steps is None else steps.get(type(envelope.body))
+    if step is None and steps is not None:  # the rules version is known, but predates this kind of command
         # Refuse the command as the release with these rules did, so that a replay gives the same result.
         return refuse_record(state, offset, Refusal.UNKNOWN_VERSION, f"kind {envelope.kind!r} is unknown")
-    if rules_version < NEWEST_RULES:
+    if rules_version < limits.NEWEST_RULES:
         envelope = _as_read_by(rules_version, envelope)
     now_ms = log_time(state.log_time_ms, append_ms, envelope.stamp_ms)
     if (original := state.decided.get(envelope.id)) is not None:
         decision = _duplicate_decision(state, envelope, offset, now_ms, original)
         _advance(state, offset, now_ms)
         return Judgement(decision, [])
-    if rules is None or step is None:
+    if step is None:
         raise RulesUnknown(f"partition {state.partition} is under rules version {rules_version}")
     if isinstance(envelope.body, CorrectTime):
         now_ms = _correct_log_time(state, envelope.stamp_ms, envelope.body, append_ms)
-    event = state.events.get(envelope.event)
-    if event is not None and (
-        event.event.organizer != envelope.organizer or event.event.status is EventStatus.DELETED
-    ):
-        event = None  # for this organizer, events of others do not exist
-    max_promotions = rules.limits.PROMOTIONS_PER_DECISION
+    prior_facts: list[Fact] = []
+    if state.rules_version < limits.BASE_RULES:
+        prior_facts, rules_version = _adopt_first_rules(state, envelope)
+    event = _event_of(state, envelope)
     # Overdue promotions come first, so that a newcomer cannot take a seat that is due to the waitlist.
-    prior_facts = _promote(rules, state, event, now_ms, max_promotions, offering=False)
-    promotions_left = max_promotions - len(prior_facts)
+    overdue = _promote(state, event, now_ms, limits.PROMOTIONS_PER_DECISION, offering=False)
+    prior_facts += overdue
+    promotions_left = limits.PROMOTIONS_PER_DECISION - len(overdue)
     if event is not None and (event.event.spec.days or event.event.moves.rescheduled_ms):
-        prior_facts += _decide_preceding(rules, state, event, envelope, offset, now_ms)
+        prior_facts += _decide_preceding(state, event, envelope, offset, now_ms)
     result = _decide(step, state, event, envelope, offset, now_ms)
     if result.preparation is not None:
-        _apply(rules, state, event, result.preparation, now_ms)
+        _apply(state, event, result.preparation, now_ms)
         prior_facts.append(result.preparation)
     offers_seats = isinstance(envelope.body, ContinuePromotions)  # whether the waitlist gets the free seats
     for fact in result.facts:
-        _apply(rules, state, event, fact, now_ms)
+        _apply(state, event, fact, now_ms)
         offers_seats = offers_seats or fact.kind in PROMOTION_TRIGGERS
     while result.then is not None:
-        result = _with_follow_up(rules, state, event, result, result.then(), now_ms)
-    promoted = _promote(rules, state, event, now_ms, promotions_left, offering=True) if offers_seats else []
+        result = _with_follow_up(state, event, result, result.then(), now_ms)
+    promoted = _promote(state, event, now_ms, promotions_left, offering=True) if offers_seats else []
     facts = [*prior_facts, *result.facts, *promoted]
     assert len(facts) <= limits.FACTS_PER_DECISION, "a decision is bounded"
     decision = _first_decision(state.partition, rules_version, envelope, offset, now_ms, result)
@@ -183,7 +180,7 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     state.decided[envelope.id] = decision
     _advance(state, offset, now_ms)
     is_unfinished = event is not None and (
-        (len(promoted) == promotions_left and _can_promote(state, event, now_ms, offering=offers_seats))
+        (len(promoted) == promotions_left and bool(promotions(event, now_ms, 1, offering=offers_seats)))
         or is_drawing(event.event, now_ms)
     )
     return Judgement(decision, facts, is_unfinished)
@@ -202,7 +199,7 @@ def refuse_record(
         offset=offset,
         outcome=Outcome.QUARANTINED if refusal is Refusal.QUARANTINED else Outcome.REFUSED,
         log_time_ms=state.log_time_ms,
-        rules_version=state.rules_version,
+        rules_version=state.rules_in_force,
         refusal=refusal,
         detail=detail[: limits.DETAIL_MAX_CHARS],
     )
@@ -218,6 +215,26 @@ def refuse_record(
             state.decided[envelope.id] = decision
     _advance(state, offset, state.log_time_ms)
     return Judgement(decision, [])
+
+
+def _adopt_first_rules(state: PartitionState, envelope: Envelope) -> tuple[list[Fact], int]:
+    """Give supported rules to a partition that has none. Return the facts, and the version of the decision.
+
+    A new partition begins with `AdoptRules`. After sealed history, any command may come first.
+    """
+    if isinstance(envelope.body, AdoptRules):
+        return [], envelope.body.version
+    adoption = _adoption(limits.BASE_RULES)
+    evolve(state, adoption)
+    return [adoption], limits.BASE_RULES
+
+
+def _event_of(state: PartitionState, envelope: Envelope) -> EventState | None:
+    """Return the command's event. Deleted events and those of other organizers do not exist for it."""
+    event = state.events.get(envelope.event)
+    if event is None or event.event.organizer != envelope.organizer:
+        return None
+    return None if event.event.status is EventStatus.DELETED else event
 
 
 def _as_read_by(rules_version: int, envelope: Envelope) -> Envelope:
@@ -247,7 +264,6 @@ def _decide(
 
 
 def _with_follow_up(
-    rules: RuleSet,
     state: PartitionState,
     event: EventState | None,
     result: StepResult,
@@ -256,12 +272,12 @@ def _with_follow_up(
 ) -> StepResult:
     """Apply the facts of a step that needed the result's facts applied, and add them to the result."""
     for fact in follow_up.facts:
-        _apply(rules, state, event, fact, now_ms)
+        _apply(state, event, fact, now_ms)
     return StepResult(result.facts + follow_up.facts, result.refusal, result.detail, follow_up.then)
 
 
 def _decide_preceding(
-    rules: RuleSet, state: PartitionState, event: EventState, envelope: Envelope, offset: int, now_ms: int
+    state: PartitionState, event: EventState, envelope: Envelope, offset: int, now_ms: int
 ) -> list[Fact]:
     """Run the implicit commands that must precede this command, such as pending day refunds.
 
@@ -269,14 +285,12 @@ def _decide_preceding(
     itself is refused.
     """
     facts: list[Fact] = []
-    if not rules.preceding_commands:
-        return facts
-    for command in rules.preceding_commands(event, envelope.body):
+    for command in pending_commands(event, envelope.body):
         context = Context(
             state, event, envelope, arrival_number(state.generation, offset), now_ms, by_registrant=False
         )
-        for fact in rules.steps[type(command)](context, command).facts:
-            _apply(rules, state, event, fact, now_ms)
+        for fact in STEPS[type(command)](context, command).facts:
+            _apply(state, event, fact, now_ms)
             facts.append(fact)
     return facts
 
@@ -360,7 +374,7 @@ def _duplicate_decision(
         offset=offset,
         outcome=Outcome.DUPLICATE if is_same_request else Outcome.KEY_REUSED,
         log_time_ms=now_ms,
-        rules_version=state.rules_version,
+        rules_version=state.rules_in_force,
         command=envelope.id,
         kind=envelope.kind,
         organizer=envelope.organizer,
@@ -395,7 +409,6 @@ def unused_keys(envelope: Envelope) -> str | None:
 
 
 def _promote(
-    rules: RuleSet,
     state: PartitionState,
     event: EventState | None,
     now_ms: int,
@@ -411,19 +424,19 @@ def _promote(
     if event is None or not event.waiting.parties or not limit:
         return []
     # A waitlisted ticket lapses when its day or slot is over, so time alone can create work.
-    may_lapse = rules.cancels_lapsed_tickets and event.lapses.are_possible
+    may_lapse = event.lapses.are_possible
     if event.is_waitlist_checked and not offering and not (may_lapse and event.first_lapsed(now_ms)):
         return []
     promoted: list[Fact] = []
-    while facts := rules.promotions(event, now_ms, limit - len(promoted), offering=offering):
+    while facts := promotions(event, now_ms, limit - len(promoted), offering=offering):
         for fact in facts:
-            _apply(rules, state, event, fact, now_ms)
+            _apply(state, event, fact, now_ms)
             promoted.append(fact)
             if fact.together:  # the fact changed several items, and each further item gets a fact too
                 for further in further_facts(event, fact, fact.together[1:], now_ms):
-                    _apply(rules, state, event, further, now_ms)
+                    _apply(state, event, further, now_ms)
                     promoted.append(further)
-        if not rules.promotes_in_rounds or len(promoted) == limit:
+        if len(promoted) == limit:
             event.is_waitlist_checked = False
             return promoted
         # The promoted orders may still be waitlisted for add-ons, so run another round.
@@ -431,15 +444,10 @@ def _promote(
     return promoted
 
 
-def _can_promote(state: PartitionState, event: EventState, now_ms: int, *, offering: bool) -> bool:
-    """Return whether at least one more waitlisted order could be promoted now."""
-    return bool(RULES[state.rules_version].promotions(event, now_ms, 1, offering=offering))
-
-
-def _apply(rules: RuleSet, state: PartitionState, event: EventState | None, fact: Fact, now_ms: int) -> None:
+def _apply(state: PartitionState, event: EventState | None, fact: Fact, now_ms: int) -> None:
     """Add derived data, such as a corrected invoice, to a fact, and apply the fact to the state."""
     if event is not None:
-        rules.complete_fact(event, fact, now_ms)
+        complete_fact(event, fact, now_ms)
     evolve(state, fact)
 
 

@@ -22,8 +22,8 @@ from msgspec.structs import astuple
 
 from veltrix.domain.accounts.account import Account, Pot
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, TicketType
+from veltrix.domain.history.accounts import account_of
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus, Ticket
-from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.domain.slots.timetable import Slot, event_slots
 from veltrix.domain.waitlist_promotion import counted_pools
 

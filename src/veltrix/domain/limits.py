@@ -635,8 +635,8 @@ READ_WAIT_S: Final = 1.0
 PARTITIONS_MAX: Final = 4_096
 
 # -- deciding ------------------------------------------------------------------------------------
-BASE_RULES: Final = 11  # the oldest version in domain/rules; earlier ones are in domain/rules/legacy
-NEWEST_RULES: Final = 16  # repeats decider.py, so that settings need not import the rules
+BASE_RULES: Final = 16  # the previous release's rules; the history of older ones is sealed
+NEWEST_RULES: Final = 17
 PROMOTIONS_PER_DECISION: Final = 64
 DRAWN_PER_DECISION: Final = 256
 ENTRIES_PER_ERASURE: Final = DRAWN_PER_DECISION - 1  # erasing again withdraws more

@@ -52,13 +52,14 @@ from veltrix.domain.orders.registration import (
     Ticket,
 )
 from veltrix.domain.outcomes import Decision, Refusal
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.domain.slots.timetable import exclusive_slot_keys, pool_capacities
 from veltrix.domain.waitlist import PoolDemand, WaitlistQueue
 
 _POOL_NEEDS_CACHED: Final = 1_000
+_COUNTS_MAILBOX_REFUSALS_SINCE: Final = 12
+"""Sealed facts of earlier rules versions must give the counters that they gave then."""
 
 
 @dataclass(slots=True)
@@ -322,8 +323,9 @@ class PartitionState:
     """A counter that rises when the command log is replaced by another."""
     next_offset: int = 0
     log_time_ms: int = 0
-    rules_version: int = 1
-    """The version of the business rules in force. Replaying old commands must give the same results."""
+    rules_version: int = limits.NEWEST_RULES
+    """The rules version that the partition adopted last. It is below `BASE_RULES` in a new partition, and at
+    the end of sealed history."""
     next_seq: int = 1
     """The sequence number of the next fact."""
     events: dict[str, EventState | None] = field(default_factory=dict)
@@ -335,6 +337,11 @@ class PartitionState:
     """Ids of the events that the current batch uses."""
     changed: dict[str, EventState] = field(default_factory=dict)
     """The events that the current batch has changed."""
+
+    @property
+    def rules_in_force(self) -> int:
+        """The rules version that decides the next command."""
+        return max(self.rules_version, limits.BASE_RULES)
 
 
 @dataclass(slots=True)
@@ -408,7 +415,7 @@ def evolve(state: PartitionState, fact: Fact) -> None:
             put_registration(event, fact.registration)
             state.changed[fact.event] = event
         elif fact.reason == Refusal.NETWORK_UNPAID or (
-            fact.reason == Refusal.MAILBOX_UNPAID and state.rules_version >= Fix.COUNT_MAILBOX_REFUSALS.since
+            fact.reason == Refusal.MAILBOX_UNPAID and state.rules_version >= _COUNTS_MAILBOX_REFUSALS_SINCE
         ):
             # Of the refused registrations, only those with too many unpaid tickets are counted.
             state.changed[fact.event] = _count_unpaid_refusal(state, fact.registration)

@@ -36,6 +36,7 @@ from veltrix.domain.accounts.account import (
 )
 from veltrix.domain.commands import ReturnMoney, Withdraw
 from veltrix.domain.events.event import Day, Event, EventStatus, TicketType
+from veltrix.domain.history.accounts import account_of, open_account, unrecorded_promises
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.allocation import is_undecided, settle
 from veltrix.domain.money.currencies import SEPA_CURRENCY
@@ -48,7 +49,6 @@ from veltrix.domain.money.returns import ReturnedBy, donations_of_others, judge_
 from veltrix.domain.orders.registration import SEATED, PaymentState, Registration, RegistrationStatus, Ticket
 from veltrix.domain.passes import apply_withdrawal
 from veltrix.domain.rules.admission import ticket_code_at
-from veltrix.domain.rules.bridge.accounts import account_of, open_account, unrecorded_promises
 from veltrix.domain.rules.lookup import store_account_fixes, tickets_with
 from veltrix.domain.rules.rebooking import hand_over_tickets
 from veltrix.domain.rules.refunds import apply_decision
@@ -463,7 +463,7 @@ def if_cancelled(
     """Return the registration as it would be after the return of a ticket, or of the whole order for None."""
     registration = _with_day_refunds(event, registration)
     after = _settled_copy(event, registration)
-    store_account_fixes(NEWEST_RULES, after)
+    store_account_fixes(after)
     verdict = judge_return(event.spec, registration, ticket, now_ms, by, rules)
     apply_return(event, registration, after, verdict, rules)
     settle(event, after)

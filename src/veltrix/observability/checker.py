@@ -17,7 +17,6 @@ from veltrix.domain.events.programme import is_slot_key
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
-from veltrix.domain.rules_versions import Since
 from veltrix.observability.logging import get_logger
 from veltrix.ports.coordinator import Coordinator, Grant
 from veltrix.ports.errors import PortError
@@ -95,9 +94,6 @@ def describe_regressions(before: PartitionHead, now: PartitionHead) -> list[str]
         ("next fact", before.next_seq, now.next_seq),
         ("published facts", before.relayed_seq, now.relayed_seq),
     ]
-    # From this rules version on, a clock correction may move log time backwards.
-    if now.rules_version < Since.TIME_CORRECTION:
-        numbers.append(("log time", before.log_time_ms, now.log_time_ms))
     violations = [f"the term went from {before.term} back to {now.term}"] if now.term < before.term else []
     return violations + [
         f"the {name} went from {old} back to {new}" for name, old, new in numbers if new < old

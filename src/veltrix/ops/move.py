@@ -35,7 +35,6 @@ from veltrix.app.data_directory import DataDirectory, Moved
 from veltrix.app.engines import kafka_settings, open_etcd, open_postgres, postgres_settings
 from veltrix.config import Config
 from veltrix.domain import limits
-from veltrix.domain.decider import RULES
 from veltrix.domain.facts import NumberedFact
 from veltrix.ops.audit import Row, Step
 from veltrix.ops.temporary_stores import audit_on_disk
@@ -209,7 +208,7 @@ class _Move:
     def _check_source(self) -> None:
         """Raise `Mismatch` if the source is inconsistent, or needs newer rules or more partitions."""
         for head in self.heads:
-            if head.rules_version not in RULES:
+            if head.rules_version > limits.NEWEST_RULES:
                 raise Mismatch(
                     f"partition {head.partition} of {self.data.path} uses rules version "
                     f"{head.rules_version}, which this version of Veltrix does not support; use a newer one"

@@ -14,11 +14,11 @@ from typing import NamedTuple, TypeVar
 from veltrix.adapters.system import SystemEntropy
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.history.accounts import order_of_invoice
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.payloads import payloads_of
 from veltrix.domain.orders.registration import EncryptedPayload, Invoice, Registration
-from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.features.payments.personal_records import bank_records
 from veltrix.formats.encoding.encryption import DecryptionError, decrypt_content
 from veltrix.foundation.records.notes import NoteStore

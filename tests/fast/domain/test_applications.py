@@ -40,7 +40,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
 )
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.bridge.versions import oldest_rules_for
+from veltrix.domain.rules_versions import required_rules
 from veltrix.domain.validation.event import check_spec
 from veltrix.domain.values import replace
 
@@ -254,7 +254,7 @@ def test_approval_is_invalid_for_addons_and_series_and_needs_rules_11():
         ticket_types=(make_ticket_type("std"), addon), needs_approval=True, series=SeriesMembership("srs_1")
     )
     assert {fault.code for fault in check_spec(faulty)} == {"approval_of_addon", "approval_in_series"}
-    assert oldest_rules_for(commands.CreateEvent(event_spec(needs_approval=True), "")) == 11
+    assert required_rules(commands.CreateEvent(event_spec(needs_approval=True), "")) == 11
 
 
 def random_command(random, partition, event):

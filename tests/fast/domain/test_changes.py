@@ -9,9 +9,8 @@ import pytest
 from tests.support.domain.partition import event_spec, partition_with_rules
 from veltrix.domain import commands
 from veltrix.domain.events.event import TicketType
-from veltrix.domain.rules.bridge.versions import oldest_rules_for
 from veltrix.domain.rules.table import rules_of
-from veltrix.domain.rules_versions import NEW_COMMANDS, NEW_FIELDS
+from veltrix.domain.rules_versions import NEW_COMMANDS, NEW_FIELDS, required_rules
 from veltrix.domain.values import replace
 
 
@@ -46,4 +45,4 @@ def test_a_new_field_within_an_event_is_ignored_before_its_version(monkeypatch, 
         plain, ticket_types=tuple(replace(ticket_type, tax_bp=700) for ticket_type in plain.ticket_types)
     )
     assert partition.event(partition.create(taxed)).spec == (taxed if version == 12 else plain)
-    assert [oldest_rules_for(commands.CreateEvent(spec, "")) for spec in (plain, taxed)] == [1, 12]
+    assert [required_rules(commands.CreateEvent(spec, "")) for spec in (plain, taxed)] == [1, 12]

@@ -36,7 +36,7 @@ from veltrix.domain.facts import DRAWN, FactKind
 from veltrix.domain.notices import addressees
 from veltrix.domain.orders.registration import Origin
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.bridge.versions import oldest_rules_for
+from veltrix.domain.rules_versions import required_rules
 from veltrix.domain.values import replace
 from veltrix.lab.invariants.capacity import check_seats
 from veltrix.lab.invariants.draws import check_draws, expected_order
@@ -393,7 +393,7 @@ def test_entry_limit_refuses_both_registration_and_verification(monkeypatch):
 
 def test_draw_needs_rules_11():
     """Older rules would sell the seats in order of arrival."""
-    assert oldest_rules_for(commands.CreateEvent(draw_spec(), "key")) == 11
+    assert required_rules(commands.CreateEvent(draw_spec(), "key")) == 11
 
 
 def run_random_draw(seed, mode):

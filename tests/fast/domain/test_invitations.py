@@ -22,7 +22,7 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms, SeriesMembership, Waitlist
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.bridge.versions import oldest_rules_for
+from veltrix.domain.rules_versions import required_rules
 from veltrix.domain.validation.event import check_spec
 
 # Invitation number 50, for Ada and one companion.
@@ -102,9 +102,9 @@ def test_series_cannot_be_invitation_only():
 
 def test_invitations_need_rules_11():
     """Versions of the business rules before 11 ignore invitations, and would admit everybody."""
-    assert oldest_rules_for(CreateEvent(event_spec(invited_only=True), "")) == 11
+    assert required_rules(CreateEvent(event_spec(invited_only=True), "")) == 11
     assert (
-        oldest_rules_for(
+        required_rules(
             Register("ada", dummy_payload("ada"), ("std",), form_version=1, invitation=ADA_INVITATION)
         )
         == 11

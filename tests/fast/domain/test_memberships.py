@@ -16,8 +16,7 @@ from veltrix.domain.commands import (
 from veltrix.domain.events.event import BankTransfer, MembershipTerms, PaymentTerms
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.bridge.versions import oldest_rules_for
-from veltrix.domain.rules_versions import Since
+from veltrix.domain.rules_versions import Since, required_rules
 from veltrix.domain.validation.event import check_spec
 
 CLUB = MembershipTerms("club")
@@ -78,7 +77,7 @@ def test_an_invited_companion_gets_no_members_ticket():
 
 def test_a_list_needs_the_new_rules_and_a_ticket_type_for_people():
     spec = event_spec(ticket_types=(make_ticket_type("std", membership=CLUB),))
-    assert oldest_rules_for(CreateEvent(spec, "key")) == Since.MEMBERSHIPS
+    assert required_rules(CreateEvent(spec, "key")) == Since.MEMBERSHIPS
     dinner = make_ticket_type("dinner", addon_to=(), membership=CLUB)
     faults = check_spec(event_spec(ticket_types=(make_ticket_type("std"), dinner)))
     assert [fault.code for fault in faults] == ["membership_of_addon"]

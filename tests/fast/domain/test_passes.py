@@ -15,9 +15,9 @@ from tests.support.domain.conference import registration_after, submit_as_buyer
 from tests.support.domain.partition import Partition, event_spec, make_ticket_type, partition_with_rules
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
-from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.events.event import PassTerms, PaymentTerms, RefundStep, Waitlist
 from veltrix.domain.facts import WITHDRAWN, FactKind
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
 from veltrix.domain.orders.registration import MoneySource, PassVisit, PaymentState, RegistrationStatus

@@ -16,7 +16,7 @@ from tests.support.domain.account_laws import JournalSums
 from tests.support.released import rules_sources as sources
 from tests.support.released.rules_comparison import compare, recorded_logs
 from tests.support.released.rules_replay import decide
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.state import PartitionState
 from veltrix.formats.encoding.wire import decode_fact
 from veltrix.lab.simulator.environment import override_limits

@@ -24,10 +24,10 @@ from tests.support.released.rules_replay import (
     recorded_versions,
 )
 from veltrix.domain.commands import KIND_OF
-from veltrix.domain.decider import NEWEST_RULES, RULES
+from veltrix.domain.decider import RULES
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.rules.bridge.versions import oldest_rules_for
-from veltrix.domain.rules_versions import NEW_FIELDS
+from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.rules_versions import NEW_FIELDS, required_rules
 from veltrix.domain.values import fields_of
 from veltrix.formats.encoding.wire import decode_command
 
@@ -115,7 +115,7 @@ def test_minimum_rules_version_of_a_command_is_at_most_the_version_that_accepted
     ]
     assert accepted
     assert {
-        envelope.kind for envelope, version in accepted if oldest_rules_for(envelope.body) > version
+        envelope.kind for envelope, version in accepted if required_rules(envelope.body) > version
     } == set()
 
 

@@ -15,8 +15,8 @@ from msgspec import UNSET
 from veltrix.domain.accounts.account import Account, Pot, RefundStatus
 from veltrix.domain.accounts.journal import charges_between, entries_between
 from veltrix.domain.events.event import EventStatus
+from veltrix.domain.history.accounts import _full_account, account_of
 from veltrix.domain.money.allocation import rates_of, settle
-from veltrix.domain.rules.bridge.accounts import _full_account, account_of
 
 EXTERNAL_POTS = (Pot.OUTSIDE, Pot.TRANSIT)
 """Money outside any account: with the payer, or on its way between two registrations."""

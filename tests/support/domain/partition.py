@@ -23,10 +23,11 @@ from veltrix.domain.commands import (
     OpenEvent,
     Register,
 )
-from veltrix.domain.decider import NEWEST_RULES, Judgement, judge
+from veltrix.domain.decider import Judgement, judge
 from veltrix.domain.events.event import Event, EventSpec, PoolSpec, Text, TicketType
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import (
     EncryptedPayload,
     InvoiceWish,
@@ -85,7 +86,7 @@ def partition_with_rules(version: int = NEWEST_RULES) -> Partition:
 
 @dataclass
 class Partition:
-    """A fully loaded partition, under rules version 1 unless `state` says otherwise.
+    """A fully loaded partition, under the newest rules unless `state` says otherwise.
 
     `log` records each command with its append time.
     """

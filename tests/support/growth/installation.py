@@ -22,7 +22,7 @@ from veltrix.adapters.sqlite.writer import Writer
 from veltrix.app.embedded import embedded
 from veltrix.config import Config
 from veltrix.domain import limits
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.ports.access import Scope
 from veltrix.services.registration.service import RegistrationService
 

@@ -8,7 +8,7 @@ from python_calamine import CalamineWorkbook
 
 from tests.support.payments.shop import eventually
 from tests.support.platform import local_today, new_idempotency_key, order_body, running_platform
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 
 SELLER = {
     "name": "Harbour Society",

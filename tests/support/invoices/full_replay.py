@@ -3,7 +3,7 @@
 from itertools import groupby
 
 from veltrix.adapters.memory import MemoryJournal
-from veltrix.domain.rules.bridge.accounts import order_of_invoice
+from veltrix.domain.history.accounts import order_of_invoice
 from veltrix.features.invoices.accounting_sources import SourceLoader, Sources
 from veltrix.features.invoices.content import read_texts
 from veltrix.features.invoices.monthly_report import MonthlyReport, ReportDocument

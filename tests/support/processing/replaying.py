@@ -11,7 +11,7 @@ from tests.support.domain.random_commands import CommandGenerator, any_intent, a
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, OpenEvent
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.state import PartitionState
 from veltrix.formats.encoding.wire import encode_command
 from veltrix.ports.ledger import Term

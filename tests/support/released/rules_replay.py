@@ -15,8 +15,10 @@ from typing import Any, Final
 import msgspec
 
 from tests.support.paths import RELEASED
-from veltrix.domain.state import PartitionState
-from veltrix.formats.encoding.wire import encode_fact
+from veltrix.domain.limits import BASE_RULES
+from veltrix.domain.outcomes import Decision
+from veltrix.domain.state import PartitionState, evolve
+from veltrix.formats.encoding.wire import decode_fact, encode_fact
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogRecord
 from veltrix.services.processing.batch import decide_batch, read_entries
@@ -109,10 +111,24 @@ def decide(state: PartitionState, append_ms: int, value: bytes) -> Result:
     )
 
 
+def fold(state: PartitionState, result: Result) -> None:
+    """Apply a recorded result without deciding its command."""
+    decision = msgspec.convert(result.decision, Decision)
+    for fact in result.facts:
+        evolve(state, decode_fact(bytes(fact)).fact)
+    if decision.command:
+        state.decided.setdefault(decision.command, decision)
+    state.next_offset, state.log_time_ms = decision.offset + 1, decision.log_time_ms
+    state.next_seq += decision.facts
+
+
 def first_difference(log: RecordedLog) -> str | None:
-    """Replay a log, and describe the first record whose result is not the recorded one."""
-    state = PartitionState(log.partition)
+    """Fold a log's sealed history, replay the rest, and describe the first result that is not as recorded."""
+    state = PartitionState(log.partition, rules_version=0)
     for offset, step in enumerate(log.steps):
+        if step.result.decision["rules_version"] < BASE_RULES:
+            fold(state, step.result)
+            continue
         try:
             result = decide(state, step.append_ms, step.record.encode("latin-1"))
         except Exception as error:

@@ -18,7 +18,7 @@ from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.e2e.running import ServerProcess, key_of, person, until
 from tests.support.replica.advice import follow_advice
 from veltrix.domain.commands import Envelope
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import EncryptedPayload
 from veltrix.formats.encoding.wire import decode_command
 from veltrix.formats.formatting.name_matching import fold_name, search_key

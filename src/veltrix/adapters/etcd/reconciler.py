@@ -28,7 +28,7 @@ from veltrix.adapters.etcd.key_cache import KeyCache
 from veltrix.adapters.etcd.loop_health import LoopHealth
 from veltrix.adapters.etcd.membership import Membership
 from veltrix.adapters.etcd.names import PARTITION_PREFIX, KeyNames
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.ports.coordinator import Grant
 from veltrix.ports.errors import PortError, Unavailable
 from veltrix.ports.ledger import Term

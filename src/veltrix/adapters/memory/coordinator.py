@@ -11,7 +11,7 @@ from collections import deque
 from collections.abc import Sequence
 from itertools import count
 
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.ports.coordinator import Grant
 from veltrix.ports.errors import TermsBehind, Unavailable
 from veltrix.ports.ledger import Term

@@ -14,7 +14,7 @@ from typing import Final
 
 from veltrix.adapters.sqlite.database import Database, DatabaseKind, Synchronous
 from veltrix.adapters.sqlite.writer import Writer
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.ports.coordinator import Grant
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import Term

@@ -12,14 +12,13 @@ from msgspec import UNSET
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.orders.payment import EntryDelay
 from veltrix.domain.orders.registration import Registration, Ticket
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.timetable import event_slots, find_slot
 from veltrix.domain.values import replace
 
 
 def spec_for_refunds(spec: EventSpec, rules: int) -> EventSpec:
     """Return the event as the refund terms of this rules version see it. Earlier versions ignore slots."""
-    return spec if rules >= Fix.DEADLINES_FROM_ENTRY.since else replace(spec, programme=())
+    return spec
 
 
 def slot_delay_ms(spec: EventSpec, ticket: Ticket) -> int:

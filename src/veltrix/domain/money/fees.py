@@ -42,7 +42,6 @@ from veltrix.domain.money.returns import (
     used_items,
 )
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.cancelled_days import tickets_on_refunded_days
 from veltrix.domain.slots.schedule import (
     closed_slots,
@@ -110,9 +109,7 @@ def _charge_cancellation_fees(
     # First find out how much would be refunded without fees. The fees can take at most that amount.
     set_fees(after, {ticket.number: 0 for ticket in cancelled})
     released_minor = _released_minor(event, after)
-    # A donation's money pays no ticket's fee, and a ticket's money pays no donation.
-    are_apart = rules >= Fix.DONATION_PAYS_NO_FEE.since
-    donations = [item for item in cancelled if item.donation and are_apart]
+    donations = [item for item in cancelled if bool(item.donation)]
     tickets = [item for item in cancelled if item not in donations]
     paid_minor = sum(part.amount_minor for part in donated_funds(before) if part.ticket_number in numbers)
     donated_minor = min(released_minor, paid_minor) if donations else 0
@@ -154,14 +151,14 @@ def charge_downgrade_fee(
     old_ticket = next(ticket for ticket in before.items if ticket.number == number)
     new_ticket = next(ticket for ticket in after.items if ticket.number == number)
     difference_minor = old_ticket.price_minor - new_ticket.price_minor
-    is_exempt = old_ticket.donation and rules >= Fix.DONATION_IS_NO_FEE.since
+    is_exempt = bool(old_ticket.donation)
     if difference_minor <= 0 or is_exempt or not is_confirmed_ticket(before, old_ticket):
         return
     percent: int | None = 0  # nothing is refunded unless the ticket may be returned
     spec = spec_for_refunds(event.spec, rules)
     if may_return(spec, before, now_ms, old_ticket):
         percent = cancellation_refund_percent(spec, before, now_ms, old_ticket)
-    if percent and rules >= Fix.UNIFORM_RETURNS.since:
+    if percent:
         decided_by_organizer = used_items(before) | donations_of_others(before)
         if number in decided_by_organizer:
             percent = None
@@ -288,9 +285,7 @@ def refund_days_from(event: Event, after: Registration, key: str, spared: Set[in
         for ticket in after.tickets()
         if any(day not in refunded_days for day in bought_days(spec, after, ticket))
     }
-    # Older rules ignore the days of add-ons' slots, so no add-on counts as missed.
-    considers_slots = rules >= Fix.SLOTS_OF_REFUNDED_DAYS.since
-    refunded_keys = {day.key for day in refunded_days} if considers_slots else set[str]()
+    refunded_keys = {day.key for day in refunded_days}
     missed_addons = {
         item.number
         for item in after.items

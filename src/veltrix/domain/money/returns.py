@@ -22,7 +22,6 @@ from veltrix.domain.money.entry_delays import spec_for_refunds
 from veltrix.domain.money.refunds import cancellation_refund_percent, has_full_refund_offer, may_return
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.private import too_small_rest
 from veltrix.domain.slots.schedule import has_begun_slot, is_attended
 
@@ -76,14 +75,12 @@ def judge_return(
     named_tickets = (ticket, *together) if ticket else ()
     items = _with_groups_and_addons(order, named_tickets) or order.active_tickets()
     ends_last_ticket = ticket is not None and all(other in items for other in order.tickets())
-    if ends_last_ticket and order.status not in SEATED and rules >= Fix.DONATION_IS_NO_TICKET.since:
+    if ends_last_ticket and order.status not in SEATED:
         items = order.active_tickets()  # a donation does not wait for seats or approval on its own
     refusal = _refusal(spec, order, items, now_ms, by, rules)
     # After a transfer, nobody can return a private slot's whole group. That must not void a promised refund.
-    overrides_private_slot = (
-        rules >= Fix.RETURNS_AFTER_TRANSFER.since
-        and any(item.is_transferred for item in order.tickets())
-        and has_full_refund_offer(spec, order, now_ms)
+    overrides_private_slot = any(item.is_transferred for item in order.tickets()) and has_full_refund_offer(
+        spec, order, now_ms
     )
     if by is ReturnedBy.CONTACT:
         others = _transferred_items(order, items, rules, overrides_private_slot=overrides_private_slot)
@@ -122,7 +119,7 @@ def _with_groups_and_addons(order: Registration, tickets: Sequence[Ticket]) -> l
 def _refusal(
     spec: EventSpec, order: Registration, items: Sequence[Ticket], now_ms: int, by: ReturnedBy, rules: int
 ) -> tuple[Refusal, str] | None:
-    if by is ReturnedBy.ORGANIZER or (by is ReturnedBy.BOX_OFFICE and rules < Fix.UNIFORM_RETURNS.since):
+    if by is ReturnedBy.ORGANIZER:
         return None
     has_deadline = by is not ReturnedBy.BOX_OFFICE and any(is_confirmed_ticket(order, item) for item in items)
     terms = spec_for_refunds(spec, rules)
@@ -144,7 +141,7 @@ def _holder_refusal(
         if named not in own_items:
             return Refusal.UNKNOWN_TICKET, f"ticket {named.number} was passed on"
     ends_something = any(item in own_items for item in order.tickets() or order.donations())
-    if not (named_tickets or ends_something) and rules >= Fix.RETURNS_AFTER_TRANSFER.since:
+    if not (named_tickets or ends_something):
         return Refusal.ORGANIZER_MUST_CHANGE, "all that is left of the order belongs to other people"
     return None
 
@@ -163,7 +160,7 @@ def _unpromised(
         if ticket is None:
             numbers |= {part.ticket_number for part in donated_funds(order, rules)}
         return numbers
-    if not ticket or rules < Fix.UNIFORM_RETURNS.since:
+    if not ticket:
         return set()
     # A guest who is inside can still return an add-on whose time slot has not been checked in.
     if ticket.slot and not is_attended(spec, order, ticket):
@@ -179,8 +176,7 @@ def is_confirmed_ticket(order: Registration, ticket: Ticket) -> bool:
 def used_items(order: Registration, rules: int = NEWEST_RULES) -> set[int]:
     """Return the numbers of the checked-in tickets with their groups and add-ons, even if cancelled."""
     used = [ticket for ticket in order.items if ticket.checked_in_ms is not None]
-    if rules >= Fix.UNIFORM_RETURNS.since:
-        used = [member for ticket in used for member in order.group_of(ticket)]
+    used = [member for ticket in used for member in order.group_of(ticket)]
     numbers = {ticket.number for ticket in used}
     return numbers | {item.number for item in order.items if item.addon and item.addon.ticket in numbers}
 
@@ -204,8 +200,6 @@ def full_refund_for(
 
 def spared_donations(order: Registration, rules: int = NEWEST_RULES) -> set[int]:
     """Return the numbers of the donations, which a refund of tickets leaves alone."""
-    if rules < Fix.UNIFORM_RETURNS.since:
-        return set()
     with_ended = bool(order.account and order.account.keeps_donations)
     return {item.number for item in order.donations(with_ended=with_ended)}
 
@@ -256,10 +250,8 @@ def _transferred_items(
     for ticket in order.tickets_and_donations():
         if ticket.person is UNSET or not ticket.is_transferred:
             continue
-        ends_with_group = (
-            rules >= Fix.RETURNS_AFTER_TRANSFER.since
-            and len(order.group_of(ticket)) > 1
-            and (overrides_private_slot or not ticket.smallest_group)
+        ends_with_group = len(order.group_of(ticket)) > 1 and (
+            overrides_private_slot or not ticket.smallest_group
         )
         if not ends_with_group:
             numbers.update(item.number for item in order.returned_with(ticket))

@@ -1,5 +1,5 @@
-"""The current business rules: one pure function for each command, listed in `table.py`.
+"""The business rules: one pure function for each command, listed in `table.py`.
 
 A function checks its refusals in the order of precedence, and returns facts. `domain/rules_versions.py` lists
-how the versions from 11 on differ. Earlier versions are in `legacy`.
+how the two rules versions differ.
 """

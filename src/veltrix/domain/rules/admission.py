@@ -27,8 +27,6 @@ from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.policies import Policy, SalesChannel, is_in_window
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.events import finished_refusal
-from veltrix.domain.rules_versions import Fix
-from veltrix.domain.slots.schedule import has_no_day_left
 from veltrix.domain.state import Person
 from veltrix.domain.waitlist_promotion import could_ever_fit
 
@@ -118,7 +116,7 @@ def _ticket_type_code_refusal(context: Context, body: Register) -> StepResult | 
 
 
 def only_donates(context: Context, body: Register) -> bool:
-    return not context.counts_donations and context.event.spec.are_donations(body.ticket_types)
+    return context.event.spec.are_donations(body.ticket_types)
 
 
 def invitation_refusal(context: Context, body: Register) -> StepResult | None:
@@ -215,7 +213,7 @@ def ticket_type_refusal(context: Context, key: str, code: AccessCode | None) -> 
     ticket_type = context.event.spec.ticket_type(key)
     if ticket_type is None:
         return refused(Refusal.UNKNOWN_TICKET_TYPE, f"there is no category {key!r}")
-    has_ended = context.has(Fix.UNIFORM_SALE_CHECKS) and context.event.spec.has_ended(context.now_ms)
+    has_ended = context.event.spec.has_ended(context.now_ms)
     is_too_late = has_ended and context.enforces(Policy.PAST_PERIOD)
     if is_too_late or not is_on_sale(context, ticket_type, context.channel):
         return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, f"category {key!r} is not on sale now")
@@ -231,18 +229,14 @@ def is_on_sale(
 ) -> bool:
     """Whether the channel sells the ticket type now, under the partition's rules version."""
     event, now_ms = context.event_state, context.now_ms
-    if context.has(Fix.UNIFORM_SALE_CHECKS):
-        is_over = event.lapses.offered_until_ms(ticket_type.key, channel) <= now_ms
-    else:
-        checks_days = channel is SalesChannel.CHECKOUT and context.has(Fix.DAY_TICKETS)
-        is_over = checks_days and has_no_day_left(event.event.spec, ticket_type, now_ms)
+    is_over = event.lapses.offered_until_ms(ticket_type.key, channel) <= now_ms
     return not is_over and is_in_window(ticket_type, now_ms, channel)
 
 
 def has_lapsed(context: Context, order: Registration, ticket: Ticket, channel: SalesChannel) -> bool:
     """Whether the ticket can no longer get a seat because its days or slot are over or cancelled."""
     until_ms = context.event_state.lapses.ticket_until_ms(order, ticket, channel)
-    return until_ms <= context.now_ms and context.has(Fix.UNIFORM_SALE_CHECKS)
+    return until_ms <= context.now_ms
 
 
 def is_paid_to_organizer(context: Context, body: Register) -> bool:
@@ -255,9 +249,7 @@ def is_paid_to_organizer(context: Context, body: Register) -> bool:
 
 def prices_are_already_paid(context: Context, body: Register) -> bool:
     """Whether `Register.prices` holds amounts already paid, rather than prices that a buyer chose."""
-    is_paid_elsewhere = body.arrangement is Arrangement.PAID_ELSEWHERE and context.has(
-        Fix.UNIFORM_SALE_CHECKS
-    )
+    is_paid_elsewhere = body.arrangement is Arrangement.PAID_ELSEWHERE
     return is_paid_elsewhere or is_paid_to_organizer(context, body)
 
 
@@ -296,7 +288,7 @@ def payment_method_refusal(context: Context, body: Register) -> StepResult | Non
 
 def _may_transfer_late(context: Context, body: Register) -> bool:
     """Whether a bank transfer may arrive late, which is allowed for organizers and rebooked orders."""
-    spec = context.timed_spec
+    spec = context.event.spec
     transfer = spec.payment.transfer if spec.payment and body.payment is PaymentMethod.TRANSFER else None
     # `body.order` is set if an existing order is rebooked from another date.
     is_purchase = context.enforces(Policy.TRANSFER_CALENDAR) and body.order is UNSET
@@ -364,16 +356,12 @@ def second_application_refusal(context: Context, person: str) -> StepResult | No
 def _holdings(context: Context, person: str) -> Person:
     """The person's orders and tickets that count towards limits."""
     holdings = context.event_state.person(person)
-    if context.counts_donations:
-        return Person(
-            holdings.registrations + holdings.donation_orders, holdings.ticket_count + holdings.donations
-        )
     return holdings
 
 
 def _unpaid_ticket_count(context: Context, mailbox_or_network: str) -> int:
     event = context.event_state
-    donations = event.unpaid_donations[mailbox_or_network] if context.counts_donations else 0
+    donations = 0
     return event.unpaid[mailbox_or_network] + donations
 
 

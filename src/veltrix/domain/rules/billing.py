@@ -16,13 +16,13 @@ from veltrix.domain.accounts.account import Account, Pot, RefundStatus, TicketCh
 from veltrix.domain.accounts.amounts import split_proportionally
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.events.local_times import local_time
+from veltrix.domain.history.accounts import account_of, open_account, order_of_invoice
 from veltrix.domain.money.allocation import is_charged, settle
 from veltrix.domain.money.invoicing import InvoiceCharges, part_prices, spans_other_registrations
 from veltrix.domain.money.orders import order_of_holder
 from veltrix.domain.money.vat import type_as_sold
 from veltrix.domain.naming import ticket_title
 from veltrix.domain.orders.registration import SEATED, Invoice, InvoiceLine, Registration
-from veltrix.domain.rules.bridge.accounts import account_of, open_account, order_of_invoice
 from veltrix.domain.slots.timetable import Slot, find_slot
 from veltrix.domain.values import replace
 

@@ -48,7 +48,6 @@ from veltrix.domain.rules.lookup import (
     not_active,
 )
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.cancelled_days import called_off_reason
 from veltrix.domain.values import replace
 
@@ -95,7 +94,7 @@ def cancel(context: Context, body: Cancel) -> StepResult:
     )
     result = accepted(fact, *confirm_if_paid(context, after, reason))
     may_cancel_several = body.ticket_number is None or body.together
-    if may_cancel_several and not ends_order and context.has(Fix.UNIFORM_RETURNS):
+    if may_cancel_several and not ends_order:
         further_numbers = _further_numbers(verdict, fact)
         _share_one_mail(context, fact, verdict.items[0].number, further_numbers)
         # The next step of this decision, once `fact` is applied, repeats it for each further item.
@@ -113,7 +112,7 @@ def _further_numbers(verdict: ReturnVerdict, fact: Fact) -> list[int]:
 
 def _share_one_mail(context: Context, fact: Fact, first_number: int, further_numbers: list[int]) -> None:
     """List all cancelled items in the fact, so that they cause one mail instead of one each."""
-    if further_numbers and context.has(Fix.ONE_NOTICE):
+    if further_numbers:
         fact.together = (first_number, *further_numbers)
 
 
@@ -140,9 +139,6 @@ def _numbers_for_reason(context: Context, verdict: ReturnVerdict) -> set[int]:
 
     A donation has neither a day nor a slot, so it counts only if nothing else is cancelled.
     """
-    ignores_donations = context.has(Fix.ONE_NOTICE)  # a second change that was released under this fix
-    if not ignores_donations:
-        return verdict.numbers
     without_donations = {item.number for item in verdict.items if not item.donation}
     return without_donations or verdict.numbers
 
@@ -189,8 +185,7 @@ def _carry_out(context: Context, before: Registration, after: Registration, verd
     numbers = apply_return(context.event, before, after, verdict, context.state.rules_version)
     if verdict.by is ReturnedBy.ORGANIZER or before.status is not RegistrationStatus.CONFIRMED:
         return
-    if context.has(Fix.FEES_ELSEWHERE):
-        retain_fees_elsewhere(context.event.spec, after, numbers, now_ms, rules)
+    retain_fees_elsewhere(context.event.spec, after, numbers, now_ms, rules)
     if before.visit is not UNSET and is_late_cancellation(
         spec_for_refunds(context.event.spec, rules), before, now_ms
     ):

@@ -61,7 +61,6 @@ from veltrix.domain.rules.memberships import prove_move, unproven_refusal
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
 from veltrix.domain.rules.slots.choosing import chosen_slot
 from veltrix.domain.rules.transfers import with_new_code
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.private import broken_group, private_party
 from veltrix.domain.slots.schedule import is_attended
 from veltrix.domain.slots.timetable import find_slot
@@ -106,12 +105,11 @@ def move(context: Context, body: Move) -> StepResult:
             charge_downgrade_fee(
                 context.event, fee_basis, after, body.ticket_number, context.now_ms, rules_version
             )
-            if new_ticket.price_minor > old_ticket.price_minor and context.has(Fix.UNIFORM_SALE_CHECKS):
+            if new_ticket.price_minor > old_ticket.price_minor:
                 reprice_after_upgrade(context.event, registration, after, body.ticket_number)
-        if context.has(Fix.UNIFORM_SALE_CHECKS):
-            share_quantity_discount(context.event, after)
+        share_quantity_discount(context.event, after)
     # The new price may already exclude cancelled days of the event, which must not be refunded again.
-    record_refunded_days(context.event, registration, after, without_notice=context.has(Fix.DEDUCTED_DAYS))
+    record_refunded_days(context.event, registration, after, without_notice=True)
     settle(context.event, after)  # reallocate the payments to the new prices
     # A move from a free to a priced type adds unpaid tickets, which are limited for each mailbox and IP
     # network (the `origin`). Without an origin, none of the tickets were counted before.
@@ -138,7 +136,7 @@ def _accept_move(context: Context, before: Registration, after: Registration, bo
         for item in after.priced_units()
         if item.number != body.ticket_number and item.kind != before.item(item.number).kind
     ]
-    if other_numbers and context.has(Fix.ONE_NOTICE):
+    if other_numbers:
         fact.together = (body.ticket_number, *other_numbers)
     result = accepted(fact, *confirm_if_paid(context, after))
     if body.whole_type:
@@ -170,7 +168,7 @@ def _moved_items(context: Context, order: Registration, body: Move) -> dict[int,
 
 def _binds_private_groups(context: Context, order: Registration) -> bool:
     """Whether this command must keep the group of a private slot together."""
-    return context.has(Fix.PRIVATE_GROUPS) and context.enforces(Policy.SMALLEST_GROUP) and not order.visit
+    return context.enforces(Policy.SMALLEST_GROUP) and not order.visit
 
 
 def _private_slot_refusal(context: Context, before: Registration, after: Registration) -> StepResult | None:
@@ -193,7 +191,7 @@ def _move_ticket(
     item = active_ticket(registration, number)
     if item is None:
         return refused(Refusal.UNKNOWN_TICKET, f"the registration has no active seat {number}")
-    is_used_slot = context.has(Fix.UNIFORM_RETURNS) and is_attended(context.event.spec, registration, item)
+    is_used_slot = is_attended(context.event.spec, registration, item)
     if context.by_registrant and (item.checked_in_ms is not None or is_used_slot):
         return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot be moved")
     if item.kept_days:  # the new type's price would be that of all days
@@ -239,7 +237,7 @@ def _kind_after_move(
 
     Only the organizer can move a ticket out of a slot that has begun.
     """
-    current_slot = find_slot(context.timed_spec, ticket.slot)
+    current_slot = find_slot(context.event.spec, ticket.slot)
     if requested_slot in (UNSET, ticket.slot) and (
         type_key == ticket.ticket_type or (current_slot and type_key in current_slot.ticket_types)
     ):
@@ -305,13 +303,13 @@ def _apply_move(
     assert old_type is not None, "a published event keeps its categories"
     assert new_type is not None, "an unknown category is refused"
     moved = replace(ticket, slot=slot or UNSET)
-    if moved.slot != ticket.slot and ticket.admits and context.has(Fix.DEADLINES_FROM_ENTRY):
+    if moved.slot != ticket.slot and ticket.admits:
         moved.entry_delay = delay_after_swap(
             spec, registration, ticket, moved, context.now_ms, keeps_promise=not context.by_registrant
         )
     if new_type is not old_type:
         moved = reprice_ticket(event.event, registration, moved, new_type, access_code)
-        keeps_invoice = context.has(Fix.SWAP_KEEPS_INVOICE) and _is_even_swap(
+        keeps_invoice = _is_even_swap(
             ticket, moved, type_as_sold(event.event, old_type, charged_rates(registration, ticket)), new_type
         )
         moved.invoiced_as = (ticket.invoiced_as or ticket.ticket_type) if keeps_invoice else UNSET
@@ -386,11 +384,10 @@ def add_ticket(context: Context, body: AddTicket) -> StepResult:
         if is_invitation_used(event.code_uses, after.donor_invitation):
             return refused(Refusal.PARTY_TOO_LARGE, "the invitation has another registration")
         after.invitation, after.donor_invitation = after.donor_invitation, UNSET
-    as_checkout = context.has(Fix.UNIFORM_SALE_CHECKS)
-    add_priced_ticket(event.event, after, ticket, ticket_type, context.now_ms, as_checkout=as_checkout)
+    add_priced_ticket(event.event, after, ticket, ticket_type, context.now_ms, as_checkout=True)
     if refusal := _private_slot_refusal(context, registration, after):
         return refusal
-    record_refunded_days(event.event, registration, after, without_notice=context.has(Fix.DEDUCTED_DAYS))
+    record_refunded_days(event.event, registration, after, without_notice=True)
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=TICKET_ADDED)
     if after.total_minor() >= registration.total_minor():
         return accepted(fact)

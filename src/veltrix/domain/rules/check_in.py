@@ -17,7 +17,6 @@ from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import spec_covering_slots
 from veltrix.domain.rules.lookup import next_version, tickets_with
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.schedule import allowed_check_ins, ticket_schedule
 from veltrix.domain.values import replace
 
@@ -39,7 +38,7 @@ def check_in(context: Context, body: CheckIn) -> StepResult:
     if at_ms == context.now_ms:  # a scan after a rescheduling counts, even in the same millisecond
         at_ms = max(at_ms, revalidated_ms)
     is_for_held_day = any(day.key == body.list_key for day in context.event.spec.held_days())
-    if 0 <= at_ms < revalidated_ms and not (is_for_held_day and context.has(Fix.ATTENDANCE_BEFORE_PAUSE)):
+    if 0 <= at_ms < revalidated_ms and not is_for_held_day:
         # An old scan, uploaded late: record it, but leave the ticket unused.
         return _record_scan(context, fact_kind, registration, ticket, body)
     spec = context.event.spec
@@ -97,7 +96,7 @@ def _why_not_on_list(context: Context, registration: Registration, ticket: Ticke
     """Explain why the list does not admit the ticket, naming the ticket's days if the day is wrong."""
     spec = context.event.spec
     explanation = f"the ticket is not valid for {list_key!r}"
-    if not context.has(Fix.DAY_TICKETS) or spec.day(list_key) is None:
+    if spec.day(list_key) is None:
         return explanation
     ticket_days = {entry.day for entry in ticket_schedule(spec, registration, ticket)}
     days = [day.key for day in spec.scheduled_days() if day.key in ticket_days]

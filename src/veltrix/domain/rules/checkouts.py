@@ -12,16 +12,15 @@ from msgspec import UNSET, UnsetType
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, ClosePayment, OpenPayment
 from veltrix.domain.facts import PAYMENT_OPENED, FactKind
+from veltrix.domain.history.accounts import account_of
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.invoicing import transferred_ticket_numbers
 from veltrix.domain.orders.registration import OpenedPayment, Registration
 from veltrix.domain.outcomes import Refusal, StepResult
-from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.deadlines import set_next_deadline
 from veltrix.domain.rules.lookup import find_for_bookkeeping, find_registration, next_version, payment_of
 from veltrix.domain.rules.test_mode import payment_mode_refusal
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.values import replace
 from veltrix.domain.waitlist_promotion import hold_end_ms
 
@@ -58,8 +57,7 @@ def open_payment(context: Context, body: OpenPayment) -> StepResult:
     due_minor = account_of(context.event.spec, registration).due_minor()
     if due_minor <= 0:
         return refused(Refusal.PAYMENT_REFUSED, "nothing is owed")
-    if context.has(Fix.MONEY_STAYS_WITH_PAYER):  # a holder who owes nothing may choose to pay for the giver
-        due_minor = due_minor - registration.others_debt_minor() or due_minor
+    due_minor = due_minor - registration.others_debt_minor() or due_minor
     if registration.hold_deadline_ms is not None and registration.hold_deadline_ms <= context.now_ms:
         return refused(Refusal.NOT_HELD, "the time to pay is over")
     # The checkout does not pay for tickets that were already transferred to others.

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain.commands import Actor, Envelope, Register
-from veltrix.domain.events.event import Event, EventSpec
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.orders.registration import Registration, Ticket
 from veltrix.domain.outcomes import Refusal, StepResult
@@ -46,41 +46,31 @@ class Context:
         """Return whether the active rules version includes this change of behaviour."""
         return self.state.rules_version >= fix.since
 
-    @property
-    def timed_spec(self) -> EventSpec:
-        """The event's settings for checks of times. Older rules versions ignore a postponement here."""
-        return self.event.spec if self.has(Fix.UNKNOWN_TIMES) else self.event.spec.as_planned()
-
-    @property
-    def counts_donations(self) -> bool:
-        """Whether the rules version is an earlier one, which treats donations as tickets."""
-        return not self.has(Fix.DONATION_IS_NO_TICKET)
-
     def tickets_among(self, type_keys: Sequence[str]) -> Sequence[str]:
         """Return the requested type keys that count as tickets."""
-        return type_keys if self.counts_donations else self.event.spec.without_donations(type_keys)
+        return self.event.spec.without_donations(type_keys)
 
     def count_tickets(self, items: Sequence[Ticket]) -> int:
         """Count the tickets among these tickets and donations."""
-        return len(items) if self.counts_donations else sum(item.admits for item in items)
+        return sum(item.admits for item in items)
 
     def tickets_of(self, order: Registration) -> list[Ticket]:
         """Return the order's active items that count as tickets."""
-        return order.tickets_and_donations() if self.counts_donations else order.tickets()
+        return order.tickets()
 
     @property
     def channel(self) -> SalesChannel:
         """The way in which this command asks for new seats."""
         body = self.envelope.body
         # `visit` is set when a pass is used, `order` when rebooking, and `device` for a sale at the door.
-        if isinstance(body, Register) and (body.visit or body.order) and self.has(Fix.ANY_PRICE_STEP):
+        if isinstance(body, Register) and (body.visit or body.order):
             if body.visit and self.by_registrant:
                 return SalesChannel.PASS
             if body.order and not self.by_registrant:
                 return SalesChannel.REBOOKING
         if self.by_registrant:
             return SalesChannel.CHECKOUT
-        if isinstance(body, Register) and body.device is not UNSET and self.has(Fix.UNIFORM_SALE_CHECKS):
+        if isinstance(body, Register) and body.device is not UNSET:
             return SalesChannel.BOX_OFFICE
         return SalesChannel.ORGANIZER
 
@@ -98,14 +88,13 @@ class Context:
         return (
             self.envelope.actor is Actor.ORGANIZER
             and is_waitlist_paused(self.event)
-            and self.has(Fix.STAFF_GIVE_IDLE_SEATS)
             and self.channel in (SalesChannel.ORGANIZER, SalesChannel.BOX_OFFICE)
             and not self.has_draw_priority
         )
 
     def must_queue(self, need: PoolDemand, free: Mapping[str, int] | None = None) -> bool:
         """Whether somebody on the waitlist comes before a newcomer who needs these seats."""
-        return must_queue(self.event_state, need, free, ignores_pause=not self.has(Fix.PAUSED_SLOTS))
+        return must_queue(self.event_state, need, free, ignores_pause=False)
 
     def can_seat(self, need: PoolDemand, *, skips_queue: bool = False) -> bool:
         """Whether a newcomer gets these seats now: they are free, and nobody on the waitlist comes first."""

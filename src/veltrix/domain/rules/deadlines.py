@@ -18,7 +18,6 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.times import known_or
-from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.transfer_calendar import grace_end_ms
 from veltrix.domain.money.unpaid import is_provisional
 from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus, Ticket
@@ -26,7 +25,6 @@ from veltrix.domain.policies import SalesChannel
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.lookup import payment_of, tickets_with
 from veltrix.domain.rules.settlement import total_without_held_addons_minor
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
 from veltrix.domain.values import replace
 from veltrix.domain.waitlist_promotion import hold_end_ms
@@ -106,16 +104,13 @@ def grant_grace(context: Context, after: Registration) -> bool:
         return False
     until_ms = grace_end_ms(spec, due_ms)
     # Newer rules end the grace period early if the tickets can no longer be used.
-    if context.has(Fix.UNIFORM_SALE_CHECKS):
-        if after.status is RegistrationStatus.HELD:
-            due_tickets = context.tickets_of(after) or after.donations()
-        else:
-            due_tickets = [ticket for ticket in after.items if ticket.held_until_ms == due_ms]
-        until_ms = min(until_ms, _usable_until_ms(context.event_state, after, due_tickets))
-    # Older rules give no grace period to an unfinished booking of several dates.
-    is_excluded_booking = is_incomplete(after) and not context.has(Fix.BOOKING_BY_TRANSFER)
+    if after.status is RegistrationStatus.HELD:
+        due_tickets = context.tickets_of(after) or after.donations()
+    else:
+        due_tickets = [ticket for ticket in after.items if ticket.held_until_ms == due_ms]
+    until_ms = min(until_ms, _usable_until_ms(context.event_state, after, due_tickets))
     # A provisional hold is a short one that waits for the buyer to confirm their e-mail address.
-    if until_ms <= context.now_ms or is_provisional(after) or is_excluded_booking:
+    if until_ms <= context.now_ms or is_provisional(after):
         return False
     if after.status is not RegistrationStatus.HELD:
         # Only add-ons are held. Extend those that are due now and have had no grace period yet.

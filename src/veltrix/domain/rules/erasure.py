@@ -18,7 +18,6 @@ from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.cancelling import cancel
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_any_registration, find_registration, next_version
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.values import replace
 
 
@@ -54,7 +53,7 @@ def _entries_without_seats(context: Context, person: str) -> list[str]:
 
 def remove_attendee(context: Context, body: RemoveAttendee) -> StepResult:
     """Replace the encrypted data of the contact, a ticket's holder or a former holder, in any status."""
-    if body.withdraws_consent and context.has(Fix.LATE_WITHDRAWALS):
+    if body.withdraws_consent:
         registration = find_any_registration(context, body.registration)
     else:
         registration = find_registration(context, body.registration)

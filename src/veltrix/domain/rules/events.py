@@ -53,7 +53,6 @@ from veltrix.domain.rescheduling import (
     with_slots_shifted,
 )
 from veltrix.domain.rules.context import Context, accepted, refused
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.validation import check_taken_seats
 from veltrix.domain.slots.cancelled_days import with_lifted_day_limits
 from veltrix.domain.slots.notes import notes_after
@@ -118,8 +117,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         # A new offer of full refunds has no cutoff yet. It covers everybody who has registered by now.
         spec = replace(spec, full_refund=replace(spec.full_refund, before_ms=context.now_ms))
     spec = _with_day_limits(context, _with_draw_protocol(context, spec, event.spec.draw))
-    if context.has(Fix.WITHDRAWN_TICKET_TYPES):
-        spec = _with_withdrawals(context, spec)
+    spec = _with_withdrawals(context, spec)
     changed_fields = _changed_fields(event.spec, spec)
     revives_ended_event = body.rescheduling and (_has_just_ended(context) or _is_ended_pass_sale(context))
     if not revives_ended_event and (refusal := finished_refusal(event)):
@@ -134,20 +132,20 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         after = replace(
             after, slot_notes=notes_after(event, spec, without_join_url(body.slot_note or "", spec))
         )
-        if context.has(Fix.RESCHEDULING) and after.spec == event.spec and spec != event.spec:
+        if after.spec == event.spec and spec != event.spec:
             # The request differs from the stored settings, but the result does not: it asked only for an
             # earlier end, and the event was extended to its last time slot again.
             changed_fields = ""
         # `Event.changes` lists the changes of time and venue that are announced to attendees.
         if not changed_fields and after.changes == event.changes:
             return accepted()
-        if context.has(Fix.VAT_CORRECTIONS) and (body.keep_sold_vat or event.status is not EventStatus.DRAFT):
+        if body.keep_sold_vat or event.status is not EventStatus.DRAFT:
             vat = history_after(
                 event,
                 spec,
                 context.now_ms,
                 keeps_sold=bool(body.keep_sold_vat),
-                keeps_splits=context.has(Fix.VAT_KEEPS_SPLIT),
+                keeps_splits=True,
             )
             if len(vat.kept) > limits.KEPT_VAT_VERSIONS_MAX:
                 return refused(Refusal.INVALID_CHANGE, "keep_sold_vat: too many earlier rates are kept")
@@ -190,16 +188,12 @@ def _has_just_ended(context: Context) -> bool:
     Newer rules allow the longer period for unattended events. The API checks that nobody was checked in,
     because the rules do not load all orders.
     """
-    return has_just_ended(context.event, context.now_ms, is_unattended=context.has(Fix.POSTPONEMENT))
+    return has_just_ended(context.event, context.now_ms, is_unattended=True)
 
 
 def _is_ended_pass_sale(context: Context) -> bool:
     event = context.event
-    return (
-        context.has(Fix.PASSES_OUTLAST_BREAKS)
-        and event.status is EventStatus.ENDED
-        and event.spec.sells_passes
-    )
+    return event.status is EventStatus.ENDED and event.spec.sells_passes
 
 
 def _rescheduled(context: Context, event: Event, options: Rescheduling) -> Event:
@@ -211,8 +205,7 @@ def _rescheduled(context: Context, event: Event, options: Rescheduling) -> Event
     # Check-ins before `revalidated_ms` are void. Adding 1 includes those of the current millisecond.
     revalidated_ms = now_ms + 1 if options.revalidates else event.moves.revalidated_ms
     history = replace(event.moves, rescheduled_ms=now_ms, revalidated_ms=revalidated_ms)
-    if context.has(Fix.MESSAGES_FOLLOW_EVENT):
-        history = replace(history, shift_minutes=total_shift_minutes(context.event, event.spec))
+    history = replace(history, shift_minutes=total_shift_minutes(context.event, event.spec))
     if event.spec.postponed_ms:
         event = replace(event, status=EventStatus.CLOSED)
     elif event.status is EventStatus.ENDED or old_spec.postponed_ms:
@@ -224,7 +217,7 @@ def _rescheduled(context: Context, event: Event, options: Rescheduling) -> Event
 
 def spec_covering_slots(context: Context, spec: EventSpec) -> EventSpec:
     """Return the specification extended to the end of its last slot, if the rules version does that."""
-    return extended_to_last_slot(spec) if context.has(Fix.RESCHEDULING) else spec
+    return extended_to_last_slot(spec)
 
 
 def _with_withdrawals(context: Context, spec: EventSpec) -> EventSpec:
@@ -253,11 +246,10 @@ def _is_withdrawn(context: Context, ticket_type: TicketType) -> bool:
 
 def _with_draw_protocol(context: Context, spec: EventSpec, before: Draw | None) -> EventSpec:
     """Set what the draw publishes as proof. An existing draw (`before`) keeps its options."""
-    if spec.draw is None or not context.has(Fix.DRAW_PROVES_WINNERS):
+    if spec.draw is None:
         return spec
     if before is None:
-        publishes_removals = context.has(Fix.DRAW_PUBLISHES_REMOVALS) or UNSET
-        draw = replace(spec.draw, proves_winners=True, publishes_removals=publishes_removals)
+        draw = replace(spec.draw, proves_winners=True, publishes_removals=True)
     else:
         draw = replace(
             spec.draw, proves_winners=before.proves_winners, publishes_removals=before.publishes_removals
@@ -272,7 +264,7 @@ def _with_day_limits(context: Context, spec: EventSpec) -> EventSpec:
     """
     event = context.event
     is_drawing = event.draw_phase(context.now_ms) in (DrawPhase.CLOSED, DrawPhase.DRAWING)
-    if not context.has(Fix.DAY_TICKETS) or is_drawing or finished_refusal(event):
+    if is_drawing or finished_refusal(event):
         return spec
     return with_lifted_day_limits(spec)
 
@@ -285,8 +277,6 @@ def _with_announced_spec(
     Newer rules then stretch the event over its time slots. For example, a new slot until 19:00 moves an end
     of 18:00 to 19:00. The announcements are computed first, so that this extension is not announced.
     """
-    if not context.has(Fix.ANNOUNCED_CHANGES):
-        return next_event_version(context, spec=spec)
     announcements = announced_changes(
         context.event,
         context.now_ms,
@@ -297,13 +287,12 @@ def _with_announced_spec(
     )
     event = context.event
     history = event.moves
-    if context.has(Fix.RESCHEDULING):
-        history = replace(history, previous=previous_times(event, spec))
-        spec, unextended = _fitted_to_slots(context, spec)
-        history = replace(history, unextended=unextended)
-        announcements = event.changes if spec == event.spec and note is UNSET else announcements
-    if context.has(Fix.REFUNDS_STAY_LAPSED) and has_registrations(context):
-        postponed_ms = event.spec.postponed_ms if context.has(Fix.TICKET_REFUND_RIGHTS) else None
+    history = replace(history, previous=previous_times(event, spec))
+    spec, unextended = _fitted_to_slots(context, spec)
+    history = replace(history, unextended=unextended)
+    announcements = event.changes if spec == event.spec and note is UNSET else announcements
+    if has_registrations(context):
+        postponed_ms = event.spec.postponed_ms
         spec = with_refund_cutoff(event.spec, spec, context.now_ms, postponed_ms or context.now_ms)
     spec = with_offer_until_start(spec)
     return next_event_version(context, spec=spec, changes=announcements, moves=history)
@@ -317,11 +306,8 @@ def _fitted_to_slots(context: Context, spec: EventSpec) -> tuple[EventSpec, tupl
     """
     event = context.event
     chosen = chosen_periods(event, spec)
-    if not spec.series or context.has(Fix.OCCURRENCE_SPANS_SLOTS):
-        spec = with_earlier_start(event.spec, spec)
+    spec = with_earlier_start(event.spec, spec)
     spec = extended_to_last_slot(spec)
-    if not context.has(Fix.EXTENSION_FOLLOWS_SLOTS):
-        return spec, ()
     # Shortening a running event could end it at once.
     if chosen != periods_of(spec) and not spec.has_begun(context.now_ms):
         shorter = shortened_to_slots(spec, chosen)
@@ -352,11 +338,7 @@ def change_faults(context: Context, spec: EventSpec, *, may_add_pools: bool) -> 
 
 
 def _max_pools_per_ticket_type(context: Context) -> int:
-    return (
-        limits.POOLS_PER_TICKET_TYPE_MAX
-        if context.has(Fix.DAY_TICKETS)
-        else limits.POOLS_PER_TICKET_TYPE_BASE_MAX
-    )
+    return limits.POOLS_PER_TICKET_TYPE_MAX
 
 
 def open_event(context: Context, body: OpenEvent) -> StepResult:
@@ -375,11 +357,11 @@ def cancel_event(context: Context, body: CancelEvent) -> StepResult:
     """Cancel the event with a single fact. The notices to all attendees follow from it."""
     if context.event.status is EventStatus.CANCELLED:
         return _restore_postponement(context, body.postponed_ms) if body.postponed_ms else accepted()
-    may_cancel_ended = context.has(Fix.RESCHEDULING) and _has_just_ended(context)
+    may_cancel_ended = _has_just_ended(context)
     if not may_cancel_ended and (refusal := finished_refusal(context.event)):
         return refusal
     spec = replace(context.event.spec, postponed_ms=None)
-    if (postponed_ms := context.event.spec.postponed_ms) and context.has(Fix.UNKNOWN_TIMES):
+    if postponed_ms := context.event.spec.postponed_ms:
         spec = replace(spec, abandoned=Abandonment(postponed_ms, context.now_ms))
     after = next_event_version(context, spec=spec, status=EventStatus.CANCELLED)
     return accepted(context.event_fact(FactKind.EVENT_CANCELLED, after))
@@ -477,9 +459,7 @@ def cancel_day(context: Context, body: CancelDay) -> StepResult:
 
 def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> StepResult:
     event = context.event
-    spec = with_changed_day(
-        event.spec, body, context.now_ms, follows_slots=context.has(Fix.DAY_REFUND_FOLLOWS_SLOTS)
-    )
+    spec = with_changed_day(event.spec, body, context.now_ms, follows_slots=True)
     if spec == event.spec:
         return accepted()
     if refusal := finished_refusal(event):
@@ -493,11 +473,11 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
         and spec.planned_start_ms() != event.spec.planned_start_ms()
         and has_registrations(context)
     ):
-        spec = with_full_refund(spec, context.now_ms, follows_start=context.has(Fix.OFFER_ENDS_AT_START))
-    if isinstance(body, MoveDay) and context.has(Fix.DAYS_KEEP_PLAN):
+        spec = with_full_refund(spec, context.now_ms, follows_start=True)
+    if isinstance(body, MoveDay):
         spec = with_recorded_move(event.spec, spec, body.day)
     # Time slots move with their day, unless that would cause validation errors.
-    if context.has(Fix.RESCHEDULING) and not check_spec(shifted_spec := with_slots_shifted(event.spec, spec)):
+    if not check_spec(shifted_spec := with_slots_shifted(event.spec, spec)):
         spec = shifted_spec
     spec = _with_day_limits(context, spec)
     # A cancelled day is not announced as a change of time.

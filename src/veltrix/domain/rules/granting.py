@@ -32,9 +32,7 @@ from veltrix.domain.rules.admission import person_limit_refusal, waitlist_refusa
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.memberships import reinstatement_refusal
 from veltrix.domain.rules.overtaking import make_room
-from veltrix.domain.rules_versions import Fix
-from veltrix.domain.slots.cancelled_days import called_off_reason, tickets_on_cancelled_days
-from veltrix.domain.slots.schedule import closed_slots
+from veltrix.domain.slots.cancelled_days import called_off_reason
 from veltrix.domain.state import EventState
 from veltrix.domain.values import replace
 from veltrix.domain.waitlist_promotion import give_seats, take_seats
@@ -53,20 +51,11 @@ def readmit(
     spec = context.event.spec
     before = event.registrations[after.id]
     assert before is not None, "the order is stored"
-    if context.has(Fix.UNIFORM_SALE_CHECKS):  # version 13 of the business rules, or later
-        if before.status not in ACTIVE:
-            # Lower the prices for days that were cancelled and refunded while the order was inactive.
-            apply_missed_reductions(spec, after)
-        if not _keep_usable_tickets(event, after, context.tickets_of(after), context.now_ms, channel):
-            return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, "its days or slots are over or cancelled")
-    elif before.status in (RegistrationStatus.DECLINED, RegistrationStatus.EXPIRED):
-        # Earlier versions refuse the whole order instead of dropping tickets.
-        closed_slot_keys = closed_slots(spec, after)
-        if tickets_on_cancelled_days(spec, after) or any(
-            ticket.slot in closed_slot_keys for ticket in after.tickets()
-        ):
-            return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, "its day or slot was cancelled meanwhile")
+    if before.status not in ACTIVE:
+        # Lower the prices for days that were cancelled and refunded while the order was inactive.
         apply_missed_reductions(spec, after)
+    if not _keep_usable_tickets(event, after, context.tickets_of(after), context.now_ms, channel):
+        return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, "its days or slots are over or cancelled")
     if before.status in ACTIVE:
         return None
     if not _codes_have_uses_left(event, after):
@@ -136,22 +125,21 @@ def _codes_have_uses_left(event: EventState, order: Registration) -> bool:
     return True
 
 
-def promotions(version: int, event: EventState, now_ms: int, most: int, *, offering: bool) -> list[Fact]:
+def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> list[Fact]:
     """Return up to `most` waitlist changes. Lapsed tickets are removed first, so that they block nobody.
 
     `offering` means that seats have just become free, so any waiting order that fits may take them.
     """
     is_running = event.event.status in (EventStatus.OPEN, EventStatus.CLOSED)
     if is_running and event.lapses.are_possible and (order := event.first_lapsed(now_ms)):
-        max_items = most if version >= Fix.ONE_NOTICE.since else 1
-        return [_leave_waitlist(event, order, now_ms, max_items)]
+        return [_leave_waitlist(event, order, now_ms, most)]
     return waitlist_promotion.promotions(
         event,
         now_ms,
         most,
         offering=offering,
-        as_planned=version < Fix.UNKNOWN_TIMES.since,
-        lowers_prices=version >= Fix.LOWERED_PRICES.since,
+        as_planned=False,
+        lowers_prices=True,
         readmit=lambda after: _keep_usable_tickets(
             event, after, after.tickets_and_donations(), now_ms, SalesChannel.WAITLIST
         ),
@@ -215,7 +203,7 @@ def _seat_party(context: Context, after: Registration, reason: str) -> Fact:
     free_seats = event.free_seats()
     take_seats(free_seats, event.need_of(after.ticket_kinds()))
     after.items = tuple(redecide_addons(context, after.items, free_seats))
-    give_seats(event, after, context.now_ms, lowers_prices=context.has(Fix.LOWERED_PRICES))
+    give_seats(event, after, context.now_ms, lowers_prices=True)
     is_held = after.status is RegistrationStatus.HELD
     fact_kind = FactKind.REGISTRATION_HELD if is_held else FactKind.REGISTRATION_CONFIRMED
     return context.fact(fact_kind, after, reason=reason)

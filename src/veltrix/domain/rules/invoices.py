@@ -67,7 +67,6 @@ from veltrix.domain.rules.billing import (
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_any_registration, next_version
 from veltrix.domain.rules.restores import invoice_range
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
 from veltrix.domain.values import replace
 
@@ -80,7 +79,6 @@ class _Draft:
     prefix: str
     """The prefix of the invoice number."""
     language: str
-    rules: int
     recipient: EncryptedPayload | UnsetType = UNSET
     """The encrypted invoice recipient. If unset, the recipient of the previous document is used."""
     other_charges: InvoiceCharges = InvoiceCharges()  # noqa: RUF009 - it is immutable
@@ -106,7 +104,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
     if body.order is UNSET:
         body = _with_order(body, registration, is_correction=is_correction)
     due_ms = registration.pay_by_ms or body.others_due_ms or None
-    if due_ms and body.others_due_ms and context.has(Fix.SHARED_TRANSFER):
+    if due_ms and body.others_due_ms:
         due_ms = min(due_ms, body.others_due_ms)
     other_charges = InvoiceCharges(
         body.others or (), body.others_paid_minor or 0, body.others_paid_by_ticket or ()
@@ -118,7 +116,6 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
         order=body.order or "",
         prefix=body.prefix,
         language=body.language,
-        rules=context.state.rules_version,
         recipient=body.payload,
         other_charges=other_charges,
         due_ms=due_ms,
@@ -191,7 +188,7 @@ def _with_order(body: IssueInvoice, registration: Registration, *, is_correction
     )
 
 
-def update_invoice(rules_version: int, event: EventState, fact: Fact, now_ms: int) -> None:
+def update_invoice(event: EventState, fact: Fact, now_ms: int) -> None:
     """Issue or correct the invoices of a fact's registration, so that they show what is charged now."""
     after = fact.registration
     if after is None or (after.invoices is UNSET and after.invoice_wish is UNSET):
@@ -213,17 +210,17 @@ def update_invoice(rules_version: int, event: EventState, fact: Fact, now_ms: in
         shows_reversed_payment = fact.reason == PAYMENT_REVERSED and any(
             is_wrongly_marked_paid(invoice, charged.paid_for(invoice, invoices)) for invoice in invoices
         )
-        draft = _Draft(order, last_document.prefix, last_document.language, rules_version)
+        draft = _Draft(order, last_document.prefix, last_document.language)
         # A sale is undone if nothing is charged after a reversal, a credit note, or a test key's payment.
         may_be_undone = fact.reason == PAYMENT_REVERSED or not invoices or after.is_test
         is_sale_undone = may_be_undone and not total_of(charged.lines)
         # An undone sale gets only a credit note. Older rules could add an invoice with a total of zero.
-        if is_sale_undone and rules_version >= Fix.REVERSAL_ONLY_CREDITS.since:
+        if is_sale_undone:
             for invoice in invoices:
                 _add_credit_note(event, after, now_ms, draft, invoice)
         elif is_outdated or shows_reversed_payment:
             _correct(event, after, now_ms, draft)
-    _issue_requested(event, after, now_ms, rules_version)
+    _issue_requested(event, after, now_ms)
 
 
 def is_billable(registration: Registration) -> bool:
@@ -236,7 +233,7 @@ def is_billable(registration: Registration) -> bool:
     return registration.status is RegistrationStatus.CONFIRMED
 
 
-def _issue_requested(event: EventState, after: Registration, now_ms: int, rules: int) -> None:
+def _issue_requested(event: EventState, after: Registration, now_ms: int) -> None:
     """Issue the invoice requested at registration, if all of the order's tickets are in `after`."""
     request = after.invoice_wish
     order = order_awaiting_invoice(after)
@@ -247,7 +244,7 @@ def _issue_requested(event: EventState, after: Registration, now_ms: int, rules:
     lines, paid_minor, _ = charged_to(order, event.event, after, request.language)
     # A buyer who asked for a receipt gets it only once everything is paid.
     if total_of(lines) and not (request.receipt and paid_minor < total_of(lines)):
-        _issue(event, after, now_ms, _Draft(order, request.prefix, request.language, rules, request.payload))
+        _issue(event, after, now_ms, _Draft(order, request.prefix, request.language, request.payload))
 
 
 def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -> None:
@@ -286,13 +283,11 @@ def _add_invoice(
     spec = event.event.spec
     order = draft.order
     earlier_documents = invoices_of(after, order)
-    charged = charged_to(
-        order, event.event, after, draft.language, names_slots=draft.rules >= Fix.INVOICES_NAME_SLOTS.since
-    )
+    charged = charged_to(order, event.event, after, draft.language, names_slots=True)
     charged = charged.without(other_tickets)
     other_charges = draft.other_charges.without(other_tickets)
-    undated = (not spec.has_date() and draft.rules >= Fix.UNKNOWN_TIMES.since) or UNSET
-    period = service_time(spec, after, from_joining=draft.rules >= Fix.SERVICE_FROM_JOINING.since)
+    undated = (not spec.has_date()) or UNSET
+    period = service_time(spec, after, from_joining=True)
     lines, starts, ends = _with_service_days(
         charged.lines, other_charges.lines, period, earlier_documents, undated
     )
@@ -362,7 +357,7 @@ def _add_credit_note(
 
 
 def _append_document(after: Registration, document: Invoice, draft: _Draft) -> None:
-    if document.undated and draft.rules >= Fix.POSTPONEMENT_IN_XML.since:
+    if document.undated:
         document = replace(document, postponement_in_xml=True)
     after.invoices = (*(after.invoices or ()), document)
 

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import Fact
+from veltrix.domain.history.accounts import open_account
 from veltrix.domain.orders.registration import (
     ACTIVE,
     Payment,
@@ -23,9 +24,7 @@ from veltrix.domain.orders.registration import (
     Ticket,
 )
 from veltrix.domain.outcomes import Refusal, StepResult
-from veltrix.domain.rules.bridge.accounts import open_account
 from veltrix.domain.rules.context import Context, refused
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
 
 
@@ -126,7 +125,7 @@ def next_version(context: Context, registration: Registration, **changes: object
         setattr(after, name, value)
     # A registration stored by older rules gets its account with its first change.
     open_account(context.event.spec, registration, after)
-    store_account_fixes(context.state.rules_version, after)
+    store_account_fixes(after)
     return after
 
 
@@ -155,14 +154,14 @@ def announce_further_items(context: Context, first: Fact, numbers: Sequence[int]
     return StepResult(further_facts(context.event_state, first, numbers, context.now_ms))
 
 
-def store_account_fixes(rules_version: int, after: Registration) -> None:
+def store_account_fixes(after: Registration) -> None:
     """Record in the account which fixes of the rules apply to it.
 
     Previews settle an account without knowing the rules version, so they rely on these flags.
     """
-    if after.account and after.account.test_payments and rules_version >= Fix.REAL_REFUNDS.since:
+    if after.account and after.account.test_payments:
         after.account = replace(after.account, separates_test_money=True)
-    if after.account and rules_version >= Fix.DONATION_IS_NO_FEE.since:
+    if after.account:
         # A fee that earlier rules charged is in the books and on invoices, so it stays a fee.
         donations = after.donations(with_ended=True)
         if donations and not any(item.fee_minor for item in donations):

@@ -51,7 +51,6 @@ from veltrix.domain.rules.transferred_payments import (
     payable_recipients,
     split_payment,
 )
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.values import replace
 
 
@@ -159,7 +158,7 @@ def _credit(
     if share.arrived_minor:
         books.receive(share)
         is_holders = share.payer == books.order
-        if is_holders and after.others_debt_minor() and context.has(Fix.MONEY_STAYS_WITH_PAYER):
+        if is_holders and after.others_debt_minor():
             books.pay_holders_prices(share)
     # The payment was made with a provider's test key, which is distinct from test mode.
     if body.test:
@@ -184,7 +183,7 @@ def _credit(
 
 
 def _waive_rest(context: Context, after: Registration) -> None:
-    donations = own_donations(after) if context.has(Fix.WAIVER_LOWERS_DONATIONS) else set()
+    donations = own_donations(after)
     waive_shortfall(after, donations)
     if after.tickets():  # a donation that is waived in full ends, unless the order has no ticket
         after.items = tuple(
@@ -242,9 +241,7 @@ def reverse_payment(context: Context, body: ReversePayment) -> StepResult:
     if body.amount_minor <= 0 or sum(part.amount_minor for part in parts) < body.amount_minor:
         detail = f"{payment_of(after).paid_minor} is paid; {-body.amount_minor} is not"
         return refused(Refusal.PAYMENT_REFUSED, detail)
-    stays_with_payer = after.status is RegistrationStatus.CONFIRMED and context.has(
-        Fix.MONEY_STAYS_WITH_PAYER
-    )
+    stays_with_payer = after.status is RegistrationStatus.CONFIRMED
     for part in parts:
         payment = books.payments[part.payment]
         if stays_with_payer and payment.payer != books.order:
@@ -265,8 +262,7 @@ def reverse_payment(context: Context, body: ReversePayment) -> StepResult:
 def _forget_unused_payments(context: Context, books: Bookkeeper) -> None:
     """Drop the payments that were reversed completely, unless funds, refunds or disputes refer to them."""
     used = {position.payment for position in books.funds}
-    if context.has(Fix.MONEY_STAYS_WITH_PAYER):
-        used.update(books.disputes)
+    used.update(books.disputes)
     used.update(part.payment for refund in books.refunds.values() for part in refund.parts)
     books.payments = {
         key: payment for key, payment in books.payments.items() if key in used or payment.arrived_minor
@@ -286,7 +282,7 @@ def settle_account(context: Context, body: SettleAccount) -> StepResult:
         after.account = books.account()
     if after.account and body.rates:
         after.account = with_rates(after.account, dict(body.rates))
-    if after.account and context.has(Fix.VAT_CORRECTIONS):
+    if after.account:
         after.account = with_corrected_rates(context.event, after.account)
     settle(context.event, after)
     if after.invoice_wish and body.address_lost:

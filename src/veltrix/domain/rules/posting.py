@@ -16,17 +16,16 @@ from msgspec import UNSET
 from veltrix.domain.accounts.account import Account
 from veltrix.domain.accounts.journal import charges_between, entries_between
 from veltrix.domain.facts import SEATS_CHANGED, SLOT_CANCELLED, Fact
+from veltrix.domain.history.accounts import account_of, open_account
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.entry_delays import record_entry_delays
 from veltrix.domain.money.refunds import grant_terms
 from veltrix.domain.money.vat import with_corrected_rates
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
-from veltrix.domain.rules.bridge.accounts import account_of, open_account
 from veltrix.domain.rules.deadlines import limit_holds
 from veltrix.domain.rules.invoices import update_invoice
 from veltrix.domain.rules.lookup import store_account_fixes
 from veltrix.domain.rules.seats.assigning import assign_seats
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.notes import note_for
 from veltrix.domain.slots.private import record_smallest_groups
 from veltrix.domain.state import EventState
@@ -35,7 +34,7 @@ _EMPTY_ACCOUNT: Final = Account("")
 _MINUTE_MS: Final = 60_000
 
 
-def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> None:
+def complete_fact(event: EventState, fact: Fact, now_ms: int) -> None:
     """Complete a fact before it is applied.
 
     Free orders get no account, and test-mode orders no journal rows.
@@ -45,24 +44,21 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
         return
     # A ticket for a day or time slot lapses when that time has passed, and its hold (temporary reservation)
     # must not last longer. Older versions of the business rules lack this limit.
-    if event.lapses.are_possible and after.hold_deadline_ms and version >= Fix.UNIFORM_SALE_CHECKS.since:
-        counts_donations = version < Fix.DONATION_IS_NO_TICKET.since
-        limit_holds(
-            event, after, after.tickets_and_donations() if counts_donations else after.tickets(), now_ms
-        )
+    if event.lapses.are_possible and after.hold_deadline_ms:
+        limit_holds(event, after, after.tickets(), now_ms)
     spec = event.event.spec
     before = event.registrations.get(after.id)
     # Tickets that get their place after the event has moved store the refund terms that apply now.
     has_event_moved = spec.refund_cutoffs or event.event.moves.rescheduled_ms
-    if has_event_moved and version >= Fix.TICKET_REFUND_RIGHTS.since:
+    if has_event_moved:
         grant_terms(spec, before, after, now_ms)
-    if spec.programme and after.payment and version >= Fix.DEADLINES_FROM_ENTRY.since:
+    if spec.programme and after.payment:
         record_entry_delays(spec, before, after)
-    if event.exclusive_slots and version >= Fix.PRIVATE_GROUPS.since:
+    if event.exclusive_slots:
         record_smallest_groups(spec, before, after)
     if before is not None and fact.reason == SLOT_CANCELLED:
         fact.note = note_for(event.event, before.places()) or None
-    if after.invitation and version >= Fix.DONOR_FREES_INVITATION.since:
+    if after.invitation:
         _free_donors_invitation(after)
     # `occupancy` exists only for an event with a seating plan.
     if event.occupancy is not None:
@@ -73,8 +69,8 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
     if before is not None:
         # A registration stored by older rules has no account yet.
         open_account(spec, before, after)
-    store_account_fixes(version, after)
-    if after.account is not UNSET and version >= Fix.VAT_CORRECTIONS.since:
+    store_account_fixes(after)
+    if after.account is not UNSET:
         after.account = with_corrected_rates(event.event, after.account)
     # Recompute the account: what each ticket costs, and which payment covers it.
     settle(event.event, after)
@@ -85,7 +81,7 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
         # The journal gets the difference: `charges` are changes in what is owed, and `entries` are movements
         # of money.
         fact.charges, fact.entries = charges_between(old, new, today), entries_between(old, new, today)
-    update_invoice(version, event, fact, now_ms)
+    update_invoice(event, fact, now_ms)
 
 
 def _free_donors_invitation(after: Registration) -> None:

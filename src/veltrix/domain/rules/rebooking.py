@@ -31,7 +31,6 @@ from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.deadlines import set_next_deadline
 from veltrix.domain.rules.lookup import find_active_registration, find_for_payment, next_version, payment_of
 from veltrix.domain.rules.settlement import granted_addon, settle_payment
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.values import replace
 from veltrix.domain.waitlist_promotion import hold_s, new_deadline_ms
 
@@ -47,7 +46,7 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
     if context.by_registrant or (registration.account is not UNSET and registration.account.rebooked):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a registration is rebooked once, by its series")
     # Donations that the command does not name stay with a cancelled date.
-    may_stay = context.has(Fix.DONATION_IS_NO_FEE) and context.event.status is EventStatus.CANCELLED
+    may_stay = context.event.status is EventStatus.CANCELLED
     staying_donations: set[int] = set()
     if may_stay:
         staying_donations = {item.number for item in registration.donations()} - set(body.ticket_numbers)
@@ -59,18 +58,15 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
     event = context.event
     after = next_version(context, registration)
     # A `Fix` applies only from a certain rules version on, so that old logs replay unchanged.
-    if context.has(Fix.REFUND_RELEASES_BUYER):
-        _release_refunded_buyers(after)
-    with_chargebacks = context.has(Fix.MONEY_STAYS_WITH_PAYER)
-    hand_over_tickets(event, after, body.to, body.ticket_numbers, with_chargebacks=with_chargebacks)
-    if context.has(Fix.REBOOKING_KEEPS_TERMS):
-        # A `rebooked` ticket still counts as a use of its access code at this occurrence.
-        after.items = tuple(
-            replace(ticket, rebooked=True)
-            if ticket.number in body.ticket_numbers and not ticket.addon
-            else ticket
-            for ticket in after.items
-        )
+    _release_refunded_buyers(after)
+    hand_over_tickets(event, after, body.to, body.ticket_numbers, with_chargebacks=True)
+    # A `rebooked` ticket still counts as a use of its access code at this occurrence.
+    after.items = tuple(
+        replace(ticket, rebooked=True)
+        if ticket.number in body.ticket_numbers and not ticket.addon
+        else ticket
+        for ticket in after.items
+    )
     is_cancelled = after.status is RegistrationStatus.CANCELLED
     kind = FactKind.REGISTRATION_CANCELLED if is_cancelled else FactKind.REGISTRATION_PAYMENT_RECORDED
     return accepted(context.fact(kind, after, reason=DATE_CHANGED))

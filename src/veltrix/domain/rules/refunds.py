@@ -79,7 +79,6 @@ from veltrix.domain.rules.context import Context, accepted, refused, tag_with_de
 from veltrix.domain.rules.deadlines import review_overdue_hold
 from veltrix.domain.rules.lookup import find_for_bookkeeping, find_for_payment, next_version
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons, waive_shortfall
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
 from veltrix.domain.values import replace
 
@@ -107,9 +106,6 @@ def decide_refund(context: Context, body: ReturnMoney) -> StepResult:
         return refused(Refusal.PAYMENT_REFUSED, f"{body.from_day!r} is no day of a cancelled event")
     if body.unused and not is_event_cancelled:
         return refused(Refusal.PAYMENT_REFUSED, "the event is not cancelled")
-    # Older versions of the rules refund a cancelled event only in full.
-    if is_event_cancelled and not context.has(Fix.EXACT_PARTIAL_REFUND):
-        body = replace(body, percent=UNSET)
     tickets_before = after.items
     paid_before = _paid_prices(after)
     apply_decision(event, after, body, context.state.rules_version)
@@ -136,7 +132,7 @@ def apply_decision(event: Event, after: Registration, decision: ReturnMoney, rul
         # Money that was undecided before the event's cancellation is a decision of its own.
         has_undecided = after.account and after.account.funds_minor(Pot.UNDECIDED)
         is_cancelled = event.status is EventStatus.CANCELLED
-        if is_cancelled and not has_undecided and rules >= Fix.CANCELLED_EVENT_MONEY_KEPT.since:
+        if is_cancelled and not has_undecided:
             retain_prices(event, after, donations, rules)
         else:
             retain_undecided(after)
@@ -416,12 +412,12 @@ def refundable_at_door(
 
     Fees are excluded. For a used ticket, only money that is already owed is included.
     """
-    used = used_items(order) if rules >= Fix.UNIFORM_RETURNS.since else ()
+    used = used_items(order)
     return [
         position
         for position in positions
         if position.ticket_number in numbers
-        and (position.pot is not Pot.FEE or rules < Fix.DOOR_KEEPS_FEES.since)
+        and (position.pot is not Pot.FEE)
         and (position.pot is Pot.OWED or position.ticket_number not in used)
     ]
 
@@ -612,7 +608,7 @@ def _retain_rest_of_prices(context: Context, after: Registration, refunded: Coll
     """
     spec = spec_for_refunds(context.event.spec, context.state.rules_version)
     promised_percent = partial(cancellation_refund_percent, spec, after, context.now_ms)
-    is_exact, paid_by_ticket = context.has(Fix.EXACT_PARTIAL_REFUND), _paid_prices(after)
+    is_exact, paid_by_ticket = True, _paid_prices(after)
     donations = spared_donations(after, context.state.rules_version)
     # Newer rules (`is_exact`) also retain the same payers' other tickets, except for donations.
     numbers = {*refunded, *_paid_by_same_payers(after, refunded) - donations} if is_exact else refunded

@@ -78,7 +78,6 @@ from veltrix.domain.rules.overtaking import make_room
 from veltrix.domain.rules.seats.assigning import record_requested_seats
 from veltrix.domain.rules.slots.choosing import ordered_slot, ticket_kinds, with_chosen_slots
 from veltrix.domain.rules.transfers import with_next_holder
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.values import replace
 from veltrix.domain.waitlist_promotion import could_ever_fit, give_seats
 
@@ -129,7 +128,7 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
 
     `replaced` are the applications that this order cancels. They do not count towards the person's limits.
     """
-    if (body.visit or body.order) and context.has(Fix.ANY_PRICE_STEP):
+    if body.visit or body.order:
         body = _with_free_price_steps(context, body)
     # Time slots are chosen now, but a failure is reported in its turn among the checks below.
     slot_refusal = None
@@ -193,7 +192,7 @@ def _with_free_price_steps(context: Context, body: Register) -> Register:
 
 def _appointment_refusal(context: Context, body: Register, registration: Registration) -> StepResult | None:
     """Refuse a sale by a box office `device` if a chosen appointment slot is full."""
-    if not body.device or not context.has(Fix.UNIFORM_SALE_CHECKS):
+    if not body.device:
         return None
     if any(ticket.slot and not ticket.has_place for ticket in registration.items):
         return refused(Refusal.FULL, "there is no room in a chosen slot")
@@ -236,9 +235,7 @@ def _is_subject_to_selection(context: Context, body: Register) -> bool:
 def _must_apply(context: Context, body: Register) -> bool:
     spec = context.event.spec
     # Earlier rules (`counts_donations`) also require approval of an order that has only donations.
-    needs_approval = spec.needs_approval_for(body.ticket_types) or (
-        spec.needs_approval and context.counts_donations
-    )
+    needs_approval = bool(spec.needs_approval_for(body.ticket_types))
     return needs_approval and _is_subject_to_selection(context, body)
 
 
@@ -349,11 +346,6 @@ def _bank_transfer_refusal(context: Context, body: Register, registration: Regis
     Those versions allow it only for a course, a series whose occurrences are sold together.
     """
     payment = registration.payment
-    may_transfer = body.course or context.has(Fix.BOOKING_BY_TRANSFER)
-    if not context.by_registrant or may_transfer or payment is UNSET:
-        return None
-    if payment.method is PaymentMethod.TRANSFER and registration.total_minor() > 0:
-        return refused(Refusal.PAYMENT_REFUSED, "several dates are paid online or at the door")
     return None
 
 
@@ -432,12 +424,7 @@ def _apply_arrangement(
     covered_by_ticket = {ticket.number: ticket.price_minor for ticket in tickets}
     list_total_minor = sum(covered_by_ticket.values())
     covers_everything = arrangement is Arrangement.PAID_ELSEWHERE or stated_minor > list_total_minor
-    if (
-        stated_minor
-        and covers_everything
-        and any(covered_by_ticket.values())
-        and context.has(Fix.UNIFORM_SALE_CHECKS)
-    ):
+    if stated_minor and covers_everything and any(covered_by_ticket.values()):
         covered_by_ticket = split_proportionally(stated_minor, covered_by_ticket)
     elif arrangement is Arrangement.PAY_LATER:
         covered_by_ticket = dict(take_in_order(stated_minor, covered_by_ticket.items()))
@@ -526,12 +513,12 @@ def _apply_discounts(
         uses_left = (
             None if code.uses is None else code.uses - times_used(context.event_state.code_uses, code.hash)
         )
-        applied_code = AppliedCode(code, uses_left, context.counts_donations)
+        applied_code = AppliedCode(code, uses_left, False)
     lines = price_lines(spec, choices, applied_code, context.now_ms)
     stated_prices = (
         dict(enumerate(body.prices)) if body.prices and prices_are_already_paid(context, body) else {}
     )
-    uses_stated_prices = context.has(Fix.UNIFORM_SALE_CHECKS) and body.visit is UNSET
+    uses_stated_prices = body.visit is UNSET
     items = [ticket for tickets in tickets_with_addons for ticket in tickets]
     for ticket, line in zip(items, lines, strict=True):
         if code is not None and line.uses_code:

@@ -29,7 +29,6 @@ from veltrix.domain.rules.admission import has_lapsed
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.granting import readmit
 from veltrix.domain.rules.lookup import is_addon_to, next_version
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
 from veltrix.domain.values import replace
 from veltrix.domain.waitlist_promotion import has_room, take_seats
@@ -134,7 +133,7 @@ def can_reinstate(context: Context, registration: Registration, person: str, pai
     candidate.status = RegistrationStatus.CONFIRMED
     # The payment must cover the new prices. Older versions of the business rules, which lack this fix and
     # must replay unchanged, compare it with the original prices.
-    priced = candidate if context.has(Fix.UNIFORM_SALE_CHECKS) else registration
+    priced = candidate
     return (
         registration.status is RegistrationStatus.EXPIRED
         and person == registration.person
@@ -183,8 +182,7 @@ def grant_paid_addons(context: Context, after: Registration, free: dict[str, int
     tickets = list(after.items)
     if after.payment is not UNSET:
         spare_minor = after.spendable_minor() - total_without_held_addons_minor(after)
-        if context.has(Fix.MONEY_STAYS_WITH_PAYER):
-            spare_minor += after.others_debt_minor()
+        spare_minor += after.others_debt_minor()
         for index, ticket in enumerate(tickets):
             if ticket.addon is UNSET or ticket.price_minor > spare_minor:
                 continue

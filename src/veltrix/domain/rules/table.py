@@ -1,12 +1,12 @@
-"""The current rules: which function decides which command."""
+"""Which function decides which command."""
 
 from __future__ import annotations
 
-from functools import partial
-from typing import Final
+from collections.abc import Callable
+from typing import Any, Final
 
-from veltrix.domain import commands, limits, waitlist_promotion
-from veltrix.domain.limits import BASE_RULES
+from veltrix.domain import commands
+from veltrix.domain.history.payment_commands import for_current_rules
 from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rules import (
     addons,
@@ -18,12 +18,10 @@ from veltrix.domain.rules import (
     ending,
     erasure,
     events,
-    granting,
     holds,
     invoices,
     passes,
     payments,
-    posting,
     rebooking,
     refunds,
     registering,
@@ -32,23 +30,25 @@ from veltrix.domain.rules import (
     test_mode,
     transfers,
 )
-from veltrix.domain.rules.bridge.commands import for_current_rules
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.draws import drawing, verification
-from veltrix.domain.rules.rule_set import RuleSet, Steps
 from veltrix.domain.rules.seats.changing import change_seats
-from veltrix.domain.rules_versions import NEW_COMMANDS, Fix
+
+Step = Callable[[Context, Any], StepResult]
+"""A function that decides one type of command."""
+
+Steps = dict[type[commands.Command], Step]
 
 
 def _record_payment(context: Context, body: commands.RecordPayment) -> StepResult:
     """Dispatch `RecordPayment`, whose old form may also mean a refund or a reversal."""
     command = for_current_rules(body)  # returns `body` itself for an ordinary payment
     return (
-        payments.record_payment(context, body) if command is body else _STEPS[type(command)](context, command)
+        payments.record_payment(context, body) if command is body else STEPS[type(command)](context, command)
     )
 
 
-_STEPS: Final[Steps] = {
+STEPS: Final[Steps] = {
     commands.CreateEvent: events.create_event,
     commands.ChangeEvent: events.change_event,
     commands.RestoreVat: events.restore_vat,
@@ -110,22 +110,3 @@ _STEPS: Final[Steps] = {
     commands.RemoveAttendee: erasure.remove_attendee,
     commands.AttributeKey: erasure.attribute_key,
 }
-
-
-def rules_of(version: int) -> RuleSet:
-    """Build the rule set of a rules version, omitting commands that were introduced later."""
-    steps = {kind: step for kind, step in _STEPS.items() if NEW_COMMANDS.get(kind, BASE_RULES) <= version}
-    # Both `promotions` functions give free seats to the waitlist. The newer one, in `granting`, also cancels
-    # waitlisted tickets that have lapsed because their days or time slot are over.
-    cancels_lapsed_tickets = version >= Fix.UNIFORM_SALE_CHECKS.since
-    return RuleSet(
-        steps,
-        partial(granting.promotions, version) if cancels_lapsed_tickets else waitlist_promotion.promotions,
-        partial(posting.complete_fact, version),
-        limits,
-        preceding_commands=rescheduling.pending_commands,
-        cancels_lapsed_tickets=cancels_lapsed_tickets,
-    )
-
-
-CURRENT_RULES: Final = {version: rules_of(version) for version in range(BASE_RULES, limits.NEWEST_RULES + 1)}

@@ -23,7 +23,6 @@ from veltrix.domain.orders.registration import SEATED, MoneySource, Registration
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.lookup import payment_of
 from veltrix.domain.rules.settlement import can_reinstate
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
 
 
@@ -90,7 +89,7 @@ def split_payment(
 
     An online payment pays for held add-ons last, because they may have been added during its checkout.
     """
-    addons_last = payment.source is MoneySource.PROVIDER and context.has(Fix.CHECKOUT_PAYS_TICKETS_FIRST)
+    addons_last = payment.source is MoneySource.PROVIDER
     debts, postponed_debts = [], []
     for registration in registrations:
         unpaid_minor = _payable_minor(context, registration)

@@ -54,7 +54,6 @@ from veltrix.domain.rules.lookup import (
 )
 from veltrix.domain.rules.memberships import is_members_order
 from veltrix.domain.rules.settlement import confirm_if_paid, is_paid_hold
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.values import replace
 
 _FORMER_HOLDER_VERSION_BASE: Final = 1 << 30
@@ -79,11 +78,7 @@ def transfer(context: Context, body: Transfer) -> StepResult:
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
-    # `may_transfer` allows gift passes even without `passing_on`, which older rules must not do.
-    is_supported = context.event.spec.passing_on or context.has(Fix.GIFT_PASSES)
-    if context.by_registrant and not (
-        is_supported and may_transfer(context.event.spec, registration, body.ticket_number)
-    ):
+    if context.by_registrant and not (may_transfer(context.event.spec, registration, body.ticket_number)):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer transfers tickets of this event")
     if registration.status is RegistrationStatus.ENTERED:
         return refused(Refusal.NOT_CONFIRMED, "an entry cannot change hands before it is drawn")
@@ -127,12 +122,11 @@ def _requested_tickets(
     ]
     if not tickets:
         return refused(Refusal.UNKNOWN_TICKET, f"the registration has no ticket {body.ticket_number}")
-    if context.has(Fix.MONEY_STAYS_WITH_PAYER):
-        tickets = [ticket for ticket in tickets if not ticket.donation]
-        if not tickets:
-            return refused(Refusal.UNKNOWN_TICKET, "a donation stays with its donor")
+    tickets = [ticket for ticket in tickets if not ticket.donation]
+    if not tickets:
+        return refused(Refusal.UNKNOWN_TICKET, "a donation stays with its donor")
     is_named_by_contact = context.by_registrant and not has_ticket_link and body.ticket_number is not None
-    if is_named_by_contact and tickets[0].is_transferred and context.has(Fix.TICKET_IS_HOLDERS):
+    if is_named_by_contact and tickets[0].is_transferred:
         return refused(Refusal.UNKNOWN_TICKET, f"ticket {body.ticket_number} was passed on")
     if any(ticket.checked_in_ms is not None for ticket in tickets):
         return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot change hands")
@@ -141,7 +135,7 @@ def _requested_tickets(
 
 def _staying_donations(context: Context, registration: Registration) -> set[int]:
     """Return the numbers of the donations that must not pass to a new contact."""
-    return own_donations(registration) if context.has(Fix.MONEY_STAYS_WITH_PAYER) else set()
+    return own_donations(registration)
 
 
 def splits_off(registration: Registration, number: int) -> bool:
@@ -309,9 +303,9 @@ def _received_registration(
         source=registration.source,
         from_booking=registration.booking or registration.from_booking,
         origin=registration.origin,
-        visit=registration.visit if context.has(Fix.TRANSFER_KEEPS_VISIT) else UNSET,
+        visit=registration.visit,
         referral=registration.referral,
-        first_sold_ms=registration.sold_ms if context.has(Fix.TRANSFER_KEEPS_SALE_DATE) else UNSET,
+        first_sold_ms=registration.sold_ms,
     )
     # A registration with this id may have been lost in a restore, so skip the holder versions it used.
     received.holder, received.holder_skips = next_holder(
@@ -359,9 +353,8 @@ def _keep_order_with_buyer(
             for claim, amount_minor in books.charges.items()
             if claim.pot is Pot.PRICE and books.paid_minor(claim) < amount_minor
         }
-        if context.has(Fix.MONEY_STAYS_WITH_PAYER):
-            parts = (part for dispute in books.disputes.values() for part in dispute.parts)
-            unpaid_numbers -= {part.ticket_number for part in parts if part.pot is Pot.PRICE}
+        parts = (part for dispute in books.disputes.values() for part in dispute.parts)
+        unpaid_numbers -= {part.ticket_number for part in parts if part.pot is Pot.PRICE}
         books.reassign(unpaid_numbers & {ticket.number for ticket in tickets}, new_order)
     if after.payment is not UNSET and (checkout := after.payment.opened) is not UNSET:
         after.payment = replace(after.payment, opened=replace(checkout, payer=checkout.payer or books.order))
@@ -395,8 +388,7 @@ def _split_money(
     new_books = Bookkeeper(Account(order_of(received)))
     buyer = _keep_order_with_buyer(context, body, before, remaining, books, tickets, new_books.order)
     prices_minor = {ticket.number: ticket.price_minor for ticket in tickets}
-    with_chargebacks = context.has(Fix.MONEY_STAYS_WITH_PAYER)
-    handover = books.hand_over(received.id, prices_minor, buyer, with_chargebacks=with_chargebacks)
+    handover = books.hand_over(received.id, prices_minor, buyer, with_chargebacks=True)
     new_books.take_over(handover, [ticket.number for ticket in received.items])
     new_books.test_payments = books.test_payments
     new_books.others_reversed_minor = books.others_reversed_minor

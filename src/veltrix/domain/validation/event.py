@@ -79,7 +79,7 @@ def check_spec(spec: EventSpec, max_pools: int = limits.POOLS_PER_TICKET_TYPE_MA
         *_check_draw(spec),
         *check_admits(spec),
         # Newer settings come last, because replaying old commands must report faults in the same order.
-        *_check_ranges(spec, *(name for name in SETTINGS if SETTINGS[name].since > limits.BASE_RULES)),
+        *_check_ranges(spec, *(name for name in SETTINGS if SETTINGS[name].since > 11)),
         *_check_memberships(spec),
         *_check_entry_hours(spec),
     ]

@@ -18,14 +18,11 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.commands import Approve, ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Day, Event, EventStatus
 from veltrix.domain.money.unpaid import can_be_asked_to_confirm, is_releasable
-from veltrix.domain.orders.registration import ACTIVE, UNDECIDED, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.bridge.versions import rules_for_refund
-from veltrix.domain.rules_versions import Fix, Since
 from veltrix.domain.statement import granted_refund_minor, remainder_refund_minor, statement_of
 from veltrix.features.bulk import ticket_discontinuation
 from veltrix.features.bulk.job_operations import JobOut, job_created
@@ -44,7 +41,6 @@ from veltrix.features.registrations.note_operations import NoteBody
 from veltrix.features.registrations.order_rows.figures import labels_of, order_row
 from veltrix.features.registrations.scan import scan_registrations
 from veltrix.features.registrations.selections import (
-    needs_journal_rules,
     people_query,
     select_registration_ids,
 )
@@ -276,9 +272,7 @@ class BulkActionOperations:
             )
             body.to = body.to if is_move else ""
             self._check_message(body)
-            statuses = (
-                ACTIVE if await self._gateway.has_journal(cached_event.partition) else ACTIVE - UNDECIDED
-            )
+            statuses = ACTIVE
             body.people = {"category": body.ticket_type, "status": ",".join(sorted(statuses))}
         if body.action is Action.CHECK_IN:
             require_scope(key, Scope.CHECK_IN)
@@ -292,40 +286,12 @@ class BulkActionOperations:
             raise invalid_body(
                 FieldFault("/unused", "one_decision", {"other": "from_day" if body.from_day else body.action})
             )
-        await self._require_rules(cached_event, body)
         started_job = await self._jobs.start(
             key, self._job_kind, ActionParams(**msgspec.structs.asdict(body)),
             event=cached_event.event.id, dedup_key=request.recorded_key, language=request.language,
         )  # fmt: skip
         job = await self._jobs.wait_for(started_job, limits.JOB_PREVIEW_WAIT_S)
         return job_created(job, request.language)
-
-    async def _require_rules(self, cached_event: CachedEvent, body: ActionBody) -> None:
-        """Refuse the action if the event is still decided by a version of the business rules that lacks it.
-
-        That happens during an upgrade. The commands built here are never submitted; they only identify the
-        required version.
-        """
-        if body.from_day or body.unused or body.action in TASK_ACTIONS or "pending" in body.people:
-            await self._gateway.require_rules_for(
-                cached_event.partition, ReturnMoney("", elsewhere=True, unused=body.unused)
-            )
-        if "," in body.people.get("category", ""):
-            await self._gateway.require_rules(cached_event.partition, Since.TICKET_TYPE_LISTS)
-        if "slot" in body.people:
-            await self._gateway.require_rules(cached_event.partition, Since.SLOT_FILTER)
-        targets_unpaid = body.action in (Action.RELEASE_UNPAID, Action.ASK_TO_CONFIRM)
-        if targets_unpaid or needs_journal_rules(body.people) or body.note is not UNSET:
-            await self._gateway.require_rules(cached_event.partition, Since.JOURNAL)
-        if body.action in _REFUND_ACTIONS:
-            percent = body.percent if body.action is Action.RETURN_PART else None
-            await self._gateway.require_rules(
-                cached_event.partition, rules_for_refund(cached_event.event, percent)
-            )
-        if body.action is Action.KEEP_MONEY:
-            await self._gateway.require_rules(cached_event.partition, Fix.CANCELLED_EVENT_MONEY_KEPT.since)
-        if body.action in APPLICATION_DECISIONS:
-            await self._gateway.require_rules_for(cached_event.partition, Approve(registration=""))
 
     def _check_message(self, body: ActionBody) -> None:
         """Raise `Problem` if the message cannot be sent."""

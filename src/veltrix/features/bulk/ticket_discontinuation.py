@@ -15,10 +15,8 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.domain.events.event import Event, EventSpec
-from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.repricing import reprice_ticket
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.statement import statement_of, with_changed_tickets
 from veltrix.domain.values import replace
 from veltrix.features.bulk.job_reports import ReportProgress
@@ -118,7 +116,7 @@ class TicketDiscontinuation:
 
     async def can_change_at_once(self, event: Event) -> bool:
         """Whether the event's rules version can cancel or move several tickets with one command."""
-        return await self._gateway.has_rules(partition_of(event.id), Fix.ONE_NOTICE.since)
+        return True
 
     async def prepare(
         self,

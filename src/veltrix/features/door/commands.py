@@ -34,7 +34,6 @@ from veltrix.domain.orders.registration import (
     Source,
 )
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import statement_of
 from veltrix.domain.values import replace
 from veltrix.features.door.sale_schemas import DoorTicketIn
@@ -87,8 +86,7 @@ class DoorCommands:
 
     async def device(self) -> str | UnsetType:
         """Return the caller's id as the cashier, or `UNSET` while older business rules cannot record one."""
-        is_recorded = await self.submitter.gateway.has_rules(self.cached_event.partition, Since.BOX_OFFICE)
-        return self.request.organizer_key.id if is_recorded else UNSET
+        return self.request.organizer_key.id
 
     async def submit(self, step: str, command: Command, content: bytes = b"") -> DecidedCommand:
         """Submit a command and wait for its decision.

@@ -26,7 +26,6 @@ from veltrix.domain.money.returns import ReturnedBy, judge_return
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules.refunds import refundable_at_door
-from veltrix.domain.rules_versions import Fix, Since
 from veltrix.domain.statement import if_cancelled, statement_of
 from veltrix.features.door.access import DoorAccess
 from veltrix.features.door.commands import DoorCommands
@@ -86,7 +85,6 @@ class DoorRefundOperations:
     ) -> JsonResponse[DoorRefundOut]:
         event = cached_event.event
         request.is_dry_run = body.dry_run
-        await self._submitter.gateway.require_rules(cached_event.partition, Since.BOX_OFFICE)
         rights = await self._access.rights(request.organizer_key)
         if not rights.may_refund:
             raise Problem("forbidden", params={"scope": "may_refund"})
@@ -122,14 +120,10 @@ class DoorRefundOperations:
             raise Problem(Refusal.ALREADY_CHECKED_IN.value)
         if not (was_paid_at_door or await self._cancelled_without_refund(commands, ticket_numbers)):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
-        # Older versions of the business rules charge no cancellation fees at the box office.
-        applies_refund_terms = await self._submitter.gateway.has_rules(
-            cached_event.partition, Fix.DOOR_KEEPS_FEES.since
-        )
-        amounts = amounts_if_returned(ReturnedBy.BOX_OFFICE if applies_refund_terms else ReturnedBy.ORGANIZER)
+        amounts = amounts_if_returned(ReturnedBy.BOX_OFFICE)
         if not body.dry_run:
             if needs_cancelling and not already_refunded:
-                cancel = Cancel(registration.id, ticket.number, returned=applies_refund_terms or UNSET)
+                cancel = Cancel(registration.id, ticket.number, returned=True)
                 registration = (await commands.submit("cancel", cancel)).registration or registration
             # The union of two counters keeps the larger amount of each payment method.
             amounts = already_refunded | _refundable(registration, ticket_numbers)

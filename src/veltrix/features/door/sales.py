@@ -22,7 +22,6 @@ from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.money.pricing import ticket_types_across_steps
 from veltrix.domain.orders.registration import SEATED, Arrangement, Registration
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import statement_of
 from veltrix.features.door.access import DoorAccess
 from veltrix.features.door.commands import DoorCommands, ignoring
@@ -104,8 +103,6 @@ class DoorSaleOperations:
         paid_by = None if body.paid_by is None else MoneySource(body.paid_by)
         if paid_by and paid_by not in offered_sources(spec):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
-        if paid_by is MoneySource.TERMINAL:
-            await self._submitter.gateway.require_rules(cached_event.partition, Since.BOX_OFFICE)
         commands = DoorCommands(self._submitter, request, cached_event, f"POST {_PATH}", body.scan_id, body)
         registration = await commands.register(await self._build_order(commands, body, paid_by), paid_by)
         if body.check_in:
@@ -232,8 +229,6 @@ class DoorSaleOperations:
             # tickets only here, so if no device was recorded, every caller counts as the seller.
             if registration.person == cached_event.hashes.person(decision.command):
                 device = device or caller
-            elif decision.rules_version < Since.BOX_OFFICE:
-                device = seller  # older business rules recorded no devices
             if decision.kind == "register":
                 seller = device
             if any(entry.kind is EntryKind.PAYMENT for entry in change.fact.entries):

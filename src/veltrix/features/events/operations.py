@@ -31,7 +31,6 @@ from veltrix.domain.money.refund_offers import with_requested_offer
 from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rescheduling import has_just_ended, with_slots_shifted
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.validation import check_taken_seats
 from veltrix.domain.slots.spanning import extended_to_last_slot, with_stable_slot_numbers
 from veltrix.domain.validation.changes import check_change, newly_limited_types
@@ -616,7 +615,7 @@ class EventOperations:
     async def _adjust_slots_and_links(self, view: EventView, spec: EventSpec) -> EventSpec:
         """Adjust slots and helper links to the event's new times, keeping the numbers of booked slots."""
         old_spec = view.event.spec
-        if spec.slot_rows and await self._submitter.gateway.has_rules(view.partition, Fix.RESCHEDULING.since):
+        if spec.slot_rows:
             adjusted = with_slots_shifted(old_spec, with_stable_slot_numbers(old_spec, spec))
             spec = spec if check_spec(adjusted) else adjusted
         if (ends_ms := extended_to_last_slot(spec).planned_end_ms()) != old_spec.planned_end_ms():
@@ -631,8 +630,7 @@ class EventOperations:
         is_unchanged = spec.planned_start_ms() == old_spec.planned_start_ms() and spec.venue == old_spec.venue
         if is_unchanged or not await self._has_registrations(view.event):
             return spec
-        follows_start = await self._submitter.gateway.has_rules(view.partition, Fix.OFFER_ENDS_AT_START.since)
-        return with_requested_offer(spec, self._clock.now_ms(), follows_start=follows_start)
+        return with_requested_offer(spec, self._clock.now_ms(), follows_start=True)
 
     async def _has_registrations(self, event: Event) -> bool:
         return bool(await self._queries.registrations(Filter(event.id), after=-1, limit=1))

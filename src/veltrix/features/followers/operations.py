@@ -8,7 +8,6 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.rules_versions import Since
 from veltrix.features.followers.sale_alerts import SaleAlertStore
 from veltrix.features.followers.settings import FollowSettings, FollowSettingsStore
 from veltrix.features.followers.store import Consent, FollowerStore
@@ -106,7 +105,6 @@ class FollowerOperations:
         problems=("upgrade_in_progress",),
     )
     async def save_settings(self, organizer: str, body: FollowSettings) -> FollowSettings:
-        await self._gateway.require_rules(0, Since.FOLLOWERS)
         await self._settings.save(organizer, body)
         return body
 

@@ -12,7 +12,8 @@ from msgspec.structs import replace
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Envelope, Register
-from veltrix.domain.decider import NEWEST_RULES, judge
+from veltrix.domain.decider import judge
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import (
     ACTIVE,
     Arrangement,

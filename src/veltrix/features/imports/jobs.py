@@ -401,9 +401,6 @@ class ImportJobs:
         may_arrange = (has_prices or event.spec.holds is not None) and await self._supports_arrangements(
             event
         )
-        if not await self._has_rules(event, Since.GUEST_LIST_IMPORTS):
-            for column in overview.columns:
-                column.statuses = {}
         return UploadOut(
             upload_id,
             overview.rows,
@@ -413,7 +410,7 @@ class ImportJobs:
             _mappable_fields(event),
             overview.file.product,
             list(Arrangement) if may_arrange else [],
-            overview.rows_without_email if await self._has_rules(event, Since.IMPORTS_WITHOUT_EMAIL) else 0,
+            overview.rows_without_email,
         )
 
 

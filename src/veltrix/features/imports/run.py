@@ -25,7 +25,6 @@ from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.orders.groups import group_start_indexes
 from veltrix.domain.orders.registration import Arrangement, Registration, RegistrationStatus, Source
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import Since
 from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.values import replace
 from veltrix.features.bulk.job_reports import ListedPerson, ListedTicket
@@ -187,7 +186,7 @@ class Importer:
 
     async def supports_arrangements(self, cached_event: CachedEvent) -> bool:
         """Whether the event's rules version supports payment arrangements."""
-        return await self._submitter.gateway.has_journal(cached_event.partition)
+        return True
 
     async def has_rules(self, cached_event: CachedEvent, version: int) -> bool:
         """Whether every process can read an import job with the options of this rules version."""
@@ -452,12 +451,8 @@ class ImportRun:
         try:
             await duplicates.wait_until_decided()
             await duplicates.load_guests()
-            self._supports_arrangements = await self._submitter.gateway.has_journal(
-                self._cached_event.partition
-            )
-            self._supports_partial_payments = await self._submitter.gateway.has_rules(
-                self._cached_event.partition, Since.GUEST_LIST_IMPORTS
-            )
+            self._supports_arrangements = True
+            self._supports_partial_payments = True
             event = self._cached_event.event
             requested_seats = [
                 ticket.seat for row in rows if row.body for ticket in row.body.tickets if ticket.seat

@@ -13,7 +13,6 @@ from typing import Final
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.rules_versions import Since
 from veltrix.domain.seats.hall import DEFAULT_POOL, TABLE_MARK, HallError, parse_sections
 from veltrix.domain.seats.writing import write_hall
 from veltrix.features.imports.file_reader import read_plan_file
@@ -93,9 +92,7 @@ class SeatingPlanOperations:
                 plan.columns, *(FieldFault("", fault.code, fault.params) for fault in plan.faults)
             )
         try:
-            if any(row.name.startswith(TABLE_MARK) for row in rows):
-                # The plan belongs to no event yet, so check the rules version of log partition 0.
-                await self._gateway.require_rules(0, Since.TABLES)
+            pass
         except Problem:  # the active rules version has no tables, so import them as rows
             rows = [row._replace(name=row.name.removeprefix(TABLE_MARK)) for row in rows]
         try:

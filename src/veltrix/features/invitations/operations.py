@@ -6,7 +6,6 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import Since
 from veltrix.features.bulk.job_operations import JobOut, job_created
 from veltrix.features.events.operations import load_own_event
 from veltrix.features.invitations.answers import InvitationAnswers
@@ -195,7 +194,6 @@ class InvitationOperations:
             raise Problem(reason.value)
         if not await self._series.is_sold_individually(cached_event.event):
             raise Problem("only_together")
-        await self._gateway.require_rules(cached_event.partition, Since.INVITATIONS)
         return cached_event
 
 

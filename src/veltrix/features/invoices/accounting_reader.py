@@ -19,9 +19,9 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
+from veltrix.domain.history.accounts import account_of
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.features.invoices.accounting_payments import (
     CashDetails,
     CashEntry,

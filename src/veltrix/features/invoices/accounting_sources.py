@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
-from veltrix.domain.rules.bridge.accounts import order_of_invoice
+from veltrix.domain.history.accounts import order_of_invoice
 from veltrix.features.invoices.content import read_texts
 from veltrix.features.invoices.monthly_report import ReportDocument
 from veltrix.features.journal.closed_months import ClosedMonths, next_month

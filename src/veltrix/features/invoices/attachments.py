@@ -27,10 +27,10 @@ from cachetools import LRUCache
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
+from veltrix.domain.history.accounts import order_of_invoice
 from veltrix.domain.money.invoicing import is_settled
 from veltrix.domain.orders.registration import Invoice, Registration
 from veltrix.domain.rules.billing import charged_to, open_invoices
-from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.features.invoices.branding import load_invoice_brandings
 from veltrix.features.invoices.content import InvoiceTexts, kind_of, lacks_address, read_texts
 from veltrix.features.invoices.layout import render_input_of

@@ -19,6 +19,7 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import IssueInvoice
 from veltrix.domain.events.event import EventStatus
+from veltrix.domain.history.accounts import charged_order
 from veltrix.domain.money.invoicing import (
     InvoiceCharges,
     amounts_of,
@@ -48,7 +49,6 @@ from veltrix.domain.rules.billing import (
     order_awaiting_invoice,
     refunded_charges_minor,
 )
-from veltrix.domain.rules.bridge.accounts import charged_order
 from veltrix.domain.rules.invoices import is_billable
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.values import replace
@@ -393,7 +393,7 @@ class Bills:
         return Bill(
             order,
             parts,
-            has_journal=await self._gateway.has_journal(partition),
+            has_journal=True,
             fixes=[fix for fix in _FIXES if await self._gateway.has_rules(partition, fix.since)],
         )
 

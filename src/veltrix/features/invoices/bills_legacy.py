@@ -14,6 +14,8 @@ from collections.abc import Iterator
 
 from msgspec import UNSET
 
+from veltrix.domain.history.accounts import charged_order
+from veltrix.domain.history.invoices import lines_by_old_rules
 from veltrix.domain.money.invoicing import (
     InvoiceCharges,
     invoice_payload,
@@ -23,8 +25,6 @@ from veltrix.domain.money.invoicing import (
 )
 from veltrix.domain.orders.registration import Invoice, Registration
 from veltrix.domain.rules.billing import invoices_of, open_invoice
-from veltrix.domain.rules.bridge.accounts import charged_order
-from veltrix.domain.rules.bridge.invoices import lines_by_old_rules
 from veltrix.domain.rules.lookup import payment_of
 from veltrix.domain.values import replace
 from veltrix.features.invoices.order_parts import OrderParts, Part

@@ -17,8 +17,8 @@ from veltrix.domain import limits
 from veltrix.domain.commands import SettleAccount
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import FactKind, NumberedFact
+from veltrix.domain.history.accounts import account_of
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.features.invoices.bills import orders_of
 from veltrix.features.invoices.reconciler import InvoiceReconciler
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
@@ -88,7 +88,7 @@ class CancelledEvents:
         cached_event = await self._event_cache.latest(record.id)
         is_first_page = record.value.arrival < 0
         if is_first_page:
-            record.value.has_journal = await self._gateway.has_journal(cached_event.partition)
+            record.value.has_journal = True
         page = await queries.registrations(Filter(record.id), record.value.arrival, limits.JOB_CHUNK)
         unpaid = [
             registration

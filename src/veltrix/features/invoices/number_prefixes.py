@@ -16,8 +16,6 @@ from veltrix.domain import limits
 from veltrix.domain.commands import MarkRestored
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
-from veltrix.domain.rules.restores import invoice_range
-from veltrix.domain.rules_versions import Since
 from veltrix.features.events.operations import load_own_event
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.gateway import CommandGateway
@@ -134,9 +132,6 @@ class InvoicePrefixOperations:
             or stored_event.counters.restored_ms == restore.restored_ms
         ):
             return prefix
-        # Older versions of the business rules cannot mark an event, so the code goes into the prefix.
-        if not await self._gateway.has_rules(stored_event.partition, Since.RESTORE_PRECAUTIONS):
-            return prefix + invoice_range(restore.restored_ms)
         cached_event = await self._event_cache.find(event.id)
         await self._system_commands.submit_one(cached_event, MarkRestored(restore.restored_ms))
         return prefix

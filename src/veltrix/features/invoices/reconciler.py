@@ -27,7 +27,6 @@ from veltrix.domain.money.invoicing import invoice_payload, is_rebooked, transfe
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.billing import order_awaiting_invoice
-from veltrix.domain.rules_versions import Since
 from veltrix.features.invoices.bills import Bill, Bills, orders_of
 from veltrix.features.invoices.number_prefixes import InvoicePrefixOperations
 from veltrix.features.journal.conversion import concerns_journal
@@ -163,7 +162,6 @@ class InvoiceReconciler:
             # Nothing can be issued yet, as when a payment is outstanding. Give up only on a first invoice
             # whose deadline has passed.
             return self._ports.clock.now_ms() >= bill.request_deadline_ms and not bill.documents
-        await self._gateway.require_rules(bill.cached_event.partition, Since.BOOKING_INVOICES)
         versions = _versions(bill)
         if _versions(await self._load(check)) != versions:  # changed during the non-atomic read
             return False

@@ -13,7 +13,6 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.money.vat import with_corrected_rates
-from veltrix.domain.rules_versions import Fix
 from veltrix.features.invoices.cancelled_events import settle_accounts
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.gateway import CommandGateway
@@ -70,10 +69,6 @@ class VatCorrections:
             await self._records.remove(record.document.organizer, record.id)
             return
         cached_event = await self._event_cache.latest(record.document.event)
-        if not await self._gateway.has_rules(cached_event.partition, Fix.VAT_CORRECTIONS.since):
-            delay_ms = min(_RETRY_MS + now_ms - record.document.created_ms, limits.INVOICE_RETRY_MAX_MS)
-            await self._records.change(record, record.value, due_ms=now_ms + delay_ms)
-            return
         outdated = [
             order
             for order in page

@@ -17,9 +17,9 @@ from msgspec import UNSET
 from veltrix.domain.accounts.account import Pot
 from veltrix.domain.accounts.journal import POTS_OUTSIDE_ACCOUNT, Charge, Entry
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.history.accounts import derive_account
 from veltrix.domain.money.allocation import rates_of
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.rules.bridge.accounts import derive_account
 from veltrix.features.journal.journal import scan_rows
 from veltrix.foundation.web.meters import Meters
 from veltrix.observability.logging import get_logger

@@ -22,10 +22,10 @@ from veltrix.domain.accounts.account import Account, Pot, Rates
 from veltrix.domain.accounts.journal import Charge, Entry, EntryKind, charges_between, entries_between
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.facts import REFUND, REFUND_FAILED, Fact, FactKind, NumberedFact
+from veltrix.domain.history.accounts import derive_account
 from veltrix.domain.money.allocation import rates_of
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import SEATED, Registration, Ticket
-from veltrix.domain.rules.bridge.accounts import derive_account
 from veltrix.features.journal.rebookings_legacy import LegacyRebookings
 from veltrix.formats.formatting.formats import local_day
 from veltrix.ports.errors import Unavailable

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.rules_versions import Since
 from veltrix.features.memberships.editing import LIST_PATH, LISTS_PATH, ListEditor
 from veltrix.features.memberships.schemas import MembershipListIn, MembershipListOut, MembershipListPage
 from veltrix.features.memberships.store import LIST_PREFIX, MembershipList
@@ -60,7 +59,6 @@ class MembershipListOperations:
         self, request: HttpRequest, organizer: str, body: MembershipListIn
     ) -> Created[MembershipListOut]:
         created = _parse(LIST_PREFIX + request.derive_bytes("membership list", 16).hex(), body)
-        await self._gateway.require_rules(0, Since.MEMBERSHIPS)
         others = [each for each in await self._store.lists(organizer) if each.id != created.id]
         if len(others) >= limits.MEMBERSHIP_LISTS_MAX:
             raise invalid_body(FieldFault("", "many_membership_lists", {"most": limits.MEMBERSHIP_LISTS_MAX}))

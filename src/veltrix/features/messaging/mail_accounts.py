@@ -15,7 +15,6 @@ from msgspec import Meta
 from veltrix.domain import limits
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import Since
 from veltrix.features.messaging.bounce_inboxes import BounceInboxes
 from veltrix.features.messaging.direct_mail_rendering import DirectMail
 from veltrix.features.messaging.direct_mails import DirectMailer
@@ -180,9 +179,6 @@ class MailAccountOperations:
     async def save(self, request: HttpRequest, organizer: str, body: MailAccountIn) -> MailAccountOut:
         settings = self._settings.current
         account = parse_account(body, await self._accounts.find(organizer), settings.private_domains)
-        # Refuse during a rolling upgrade from release 0.7.0, which would not send the account's mail. Each
-        # log partition tracks the active version; an account belongs to none, so the first one is asked.
-        await self._gateway.require_rules(0, Since.MAIL_ACCOUNTS)
         await self._check(organizer, account)
         if not await self._accounts.save(organizer, account):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)

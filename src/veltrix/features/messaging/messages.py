@@ -11,12 +11,11 @@ from functools import partial
 from typing import Annotated, Final
 
 import msgspec
-from msgspec import UNSET, Meta
+from msgspec import Meta
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
-from veltrix.domain.rules_versions import Since
 from veltrix.features.messaging.mail_templates import send_test_mail
 from veltrix.features.messaging.message_editor import MessageEditor, message_headers
 from veltrix.features.messaging.message_schemas import (
@@ -39,7 +38,7 @@ from veltrix.features.messaging.message_sending import MessageSender
 from veltrix.features.messaging.past_attendees import draft_for_past_attendees
 from veltrix.features.messaging.webhook_endpoints import Ordered
 from veltrix.features.messaging.webhook_operations import action_response, replay_action, request_id
-from veltrix.features.registrations.selections import needs_journal_rules, people_query
+from veltrix.features.registrations.selections import people_query
 from veltrix.formats.formatting.email_addresses import mailable_email
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.commands.settings import LiveSettings
@@ -338,24 +337,15 @@ class MessageOperations:
             body.to,
             *validate_send_time(body.send, cached_event.event, now_ms),
         )
-        if body.pinned is not UNSET or body.dates:
-            await self._submitter.gateway.require_rules(cached_event.partition, Since.MESSAGE_PINS_AND_DATES)
-        if "," in body.to.get("category", ""):
-            await self._submitter.gateway.require_rules(cached_event.partition, Since.TICKET_TYPE_LISTS)
-        if "slot" in body.to:
-            await self._submitter.gateway.require_rules(cached_event.partition, Since.SLOT_FILTER)
-        if needs_journal_rules(body.to):
-            await self._submitter.gateway.require_rules(cached_event.partition, Since.JOURNAL)
         # The past events are loaded only to validate their ids.
         await self._sender.past_attendees.load_events(
             request.organizer_key, cached_event.event, body.earlier or ()
         )
         status = MessageStatus.DRAFT if body.send is None else MessageStatus.SCHEDULED
         cancelled = cached_event.event.status is EventStatus.CANCELLED
-        knows_news = await self._submitter.gateway.has_rules(cached_event.partition, Since.NEWS)
         message = msgspec.structs.replace(
             message,
-            counts_as_news=bool(body.earlier) and knows_news,
+            counts_as_news=bool(body.earlier),
             status=status,
             changed_ms=now_ms,
             after_cancellation=cancelled,

@@ -10,7 +10,6 @@ from typing import Final
 import msgspec
 from msgspec import UNSET
 
-from veltrix.domain.rules_versions import Since
 from veltrix.features.memberships.days import ListDays
 from veltrix.features.memberships.store import MembershipStore
 from veltrix.features.messaging.mail_templates import send_test_mail
@@ -255,7 +254,6 @@ class NewsOperations:
         if body.send and body.to == NewsAudience():
             faults.append(FieldFault("/to", "no_audience"))
         await self._validate(key.organizer, body.texts, body.to, body.events, *faults)
-        await self.submitter.gateway.require_rules(0, Since.NEWS)
         message = msgspec.structs.replace(
             message, changed_ms=now_ms, audience=body.to, presented_events=body.events
         )

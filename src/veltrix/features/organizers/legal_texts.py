@@ -9,7 +9,6 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.rules_versions import Since
 from veltrix.features.organizers.branding import WebAddress, is_web_address
 from veltrix.features.organizers.legal_text_store import LEGAL_TEXTS, LegalTextStore, legal_path
 from veltrix.formats.formatting.sanitizing import sanitize_multiline
@@ -98,9 +97,6 @@ class LegalTextOperations:
             change.text = sanitize_multiline(change.text).strip()
         if faults := list(_validate(changes)):
             raise invalid_body(*faults)
-        if any(change.text for change in changes.values()):  # release 0.7.0 has no page for it
-            # Legal texts belong to no event, so partition 0 shows whether the upgrade is complete.
-            await self._gateway.require_rules(0, Since.LEGAL_TEXTS)
         links = {
             name: legal_path(organizer, name) if change.text else change.url
             for name, change in changes.items()

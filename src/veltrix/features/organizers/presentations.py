@@ -11,7 +11,6 @@ from msgspec import Meta
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, Text
-from veltrix.domain.rules_versions import Since
 from veltrix.domain.validation.event import check_text
 from veltrix.features.organizers.branding import WebAddress, is_web_address
 from veltrix.features.organizers.images import ImageOperations
@@ -148,7 +147,6 @@ class PresentationOperations:
         series: str = "",
     ) -> PresentationOut:
         """Validate and save the presentation of an event or series. Raises `Problem`."""
-        await self._gateway.require_rules(0, Since.PRESENTATIONS)  # partition 0 stands for the deployment
         stored = await self._store.load(organizer, owner, series)
         valid_pictures = stored.pictures()
         new_pictures = {card.picture for section in body.sections for card in section.cards} - valid_pictures

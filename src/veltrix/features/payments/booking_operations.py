@@ -16,7 +16,6 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.orders.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import Since
 from veltrix.features.payments.operations import (
     PaymentBody,
     TransferReopener,
@@ -255,7 +254,6 @@ class BookingPaymentOperations:
         reversible_minor = sum(share.reversible_minor for share in reversible_shares.values())
         if registration.id not in reversible_shares or reversible_minor < -body.amount_minor:
             raise reversal_problem(shares, -body.amount_minor)
-        await self._submitter.gateway.require_rules(access.cached_event.partition, Since.JOURNAL)
         share = reversible_shares[registration.id]
         # A reversed transfer from a bank statement returns to the review queue, to be assigned again.
         if is_imported_reference(share.payment.reference):

@@ -23,8 +23,6 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.orders.registration import MoneySource, Registration
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.bridge.versions import rules_for_refund
-from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import PaymentLine, Statement, statement_of
 from veltrix.domain.values import replace
 from veltrix.features.registrations.access import RegistrationAccess
@@ -114,9 +112,6 @@ async def check_refunded_ticket(gateway: CommandGateway, access: RegistrationAcc
     """Raise `Problem` unless a refund can refer to this ticket."""
     if number not in access.registration.item_numbers():
         raise Problem(Refusal.UNKNOWN_TICKET.value)
-    # Only business rules with the money journal can tie a refund to a ticket.
-    if not await gateway.has_journal(access.cached_event.partition):
-        raise invalid_body(FieldFault("/seat", "needs_upgrade"))
 
 
 def imported_reference(key: str) -> str:
@@ -291,9 +286,6 @@ class ManualPaymentOperations:
         statement = statement_of(cached_event.event, access.registration)
         line = _mistaken_payment(statement, body)
         is_imported = is_imported_reference(line.payment.reference)
-        # Business rules without the money journal can reverse only the newest payment, and no imported one.
-        if is_imported or (body.payment and line is not statement.reversible):
-            await gateway.require_rules(cached_event.partition, Since.JOURNAL)
         if is_imported:
             await self._transfers.reopen(cached_event.event, line, command.amount_minor, envelope.id)
         return replace(command, payment=line.payment.id)
@@ -330,9 +322,6 @@ class ManualPaymentOperations:
             raise invalid_body(
                 FieldFault(f"/{chosen_options[-1]}", "one_decision", {"other": chosen_options[0]})
             )
-        # During an upgrade, the business rules in force may be too old for this kind of refund.
-        version = rules_for_refund(access.cached_event.event, body.percent)
-        await self._submitter.gateway.require_rules(access.cached_event.partition, version)
         command = ReturnMoney(
             access.registration.id,
             body.percent or UNSET,

@@ -13,7 +13,6 @@ from typing import Final
 from veltrix.domain.accounts.account import MoneySource, Refund, RefundStatus
 from veltrix.domain.commands import RecordRefund
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import PaymentLine, Statement, statement_of
 from veltrix.features.payments.online.operations import (
     OnlinePaymentOperations,
@@ -140,8 +139,6 @@ class PaymentOperations:
         line = next((line for line in statement.payments if line.payment.id == body.payment), None)
         if line is None or line.payment.source is MoneySource.PROVIDER:
             return await self._online.refund(request, body)
-        # During an upgrade, older business rules may be in force, which cannot refund a specific payment.
-        await self._gateway.require_rules(access.cached_event.partition, Since.JOURNAL)
         if body.ticket_number:
             await check_refunded_ticket(self._gateway, access, body.ticket_number)
         # What has not been refunded yet, less the refunds that are on their way.

@@ -8,7 +8,6 @@ import msgspec
 from msgspec import Meta
 
 from veltrix.domain import limits
-from veltrix.domain.rules_versions import Since
 from veltrix.features.bulk.job_operations import JobOut, job_created
 from veltrix.features.people.expiry import CountParams, NameExpiryWork
 from veltrix.features.people.expiry_records import ExpiryStore
@@ -162,4 +161,3 @@ class NameExpiryOperations:
 
     async def _require_update(self) -> None:
         """The setting belongs to no event, so partition 0 shows whether the update is complete."""
-        await self._gateway.require_rules(0, Since.NAME_EXPIRY)

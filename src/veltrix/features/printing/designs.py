@@ -14,7 +14,6 @@ from veltrix.domain import limits
 from veltrix.domain.colours import is_colour
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventSpec, Form, Question
-from veltrix.domain.rules_versions import Since
 from veltrix.features.printing.labels import DEFAULT_LABELS, LABEL_SHEETS, find_label_sheet
 from veltrix.formats.formatting.codes import parse_colour
 from veltrix.foundation.commands.gateway import CommandGateway
@@ -188,11 +187,6 @@ class PrintDesigns:
     async def _save(self, request: HttpRequest, event: str, design: PrintDesign) -> PrintDesign:
         """Validate and store an event's design, or the organizer's default if `event` is empty."""
         validate_design(design)
-        if design.lists.more_questions is not UNSET:
-            # Partition 0 shows whether the deployment is upgraded far enough to read this field.
-            await self._gateway.require_rules(0, Since.LIST_COLUMNS)
-        if (design.certificates.min_days, design.certificates.released) != (UNSET, UNSET):
-            await self._gateway.require_rules(0, Since.CERTIFICATES)
         organizer = request.organizer_key.organizer
         record_id = event or _DEFAULT_RECORD_ID
         existing = await self._records.get(organizer, record_id)

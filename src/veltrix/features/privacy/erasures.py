@@ -34,7 +34,6 @@ from veltrix.domain.commands import (
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decision, split_keys
-from veltrix.domain.rules_versions import Since
 from veltrix.features.privacy.data_subject import DataSubject, earlier_contacts, find_event_data
 from veltrix.features.privacy.erasure_jobs import ErasureFallback
 from veltrix.features.privacy.erasure_scope import ErasureScope, ErasureScopeFinder
@@ -369,9 +368,7 @@ class ErasureOperations:
         applications = await self._ports.queries.registrations(
             application_filter, after=-1, limit=limits.ENTRIES_PER_ERASURE
         )
-        if applications and await self._submitter.gateway.has_rules(
-            cached_event.partition, Since.ERASURE_WITHDRAWS_APPLICATIONS
-        ):
+        if applications:
             return ErasePerson(person, tuple(application.id for application in applications))
         return ErasePerson(person)
 

@@ -18,7 +18,6 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.mail.spec import MESSAGES, NEWS
 from veltrix.domain.orders.payloads import payload_of
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.values import replace
 from veltrix.features.messaging.past_attendees import NEWS_QUESTION, asks_for_news
 from veltrix.features.messaging.suppressions import email_hashes, suppressions_of
 from veltrix.features.privacy.replacement_payloads import encrypt_replacement
@@ -148,8 +147,6 @@ class NewsConsents:
         command = RemoveAttendee(
             order.id, owner or "", payload, ticket or msgspec.UNSET, withdraws_consent=True
         )
-        if not await self._commands.can_decide(cached_event, command):
-            command = replace(command, withdraws_consent=msgspec.UNSET)  # only the fact's reason differs
         if not await self._commands.submit_one(cached_event, command, order.version):
             raise Problem("overloaded")  # changed concurrently; the step is retried
 

@@ -22,13 +22,13 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import FactKind
+from veltrix.domain.history.accounts import account_of
 from veltrix.domain.money.course_fees import course_fees
 from veltrix.domain.money.orders import order_of, transferred_registration_ids
 from veltrix.domain.money.refunds import cancellation_refund_percent
 from veltrix.domain.money.returns import judge_return
 from veltrix.domain.orders.registration import ACTIVE, MoneySource, Registration, RegistrationStatus
 from veltrix.domain.rules.billing import open_invoice
-from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.domain.statement import (
     Statement,
     holder_statement,

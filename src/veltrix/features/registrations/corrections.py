@@ -27,7 +27,6 @@ from veltrix.domain.languages import tag_of
 from veltrix.domain.orders.payloads import payload_of
 from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import Since
 from veltrix.domain.values import replace
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
@@ -386,16 +385,13 @@ class CorrectionOperations:
 
         Unchanged data needs a command too, so that a late retry cannot undo somebody else's change.
         """
-        can_compare = await self._submitter.gateway.has_rules(
-            access.cached_event.partition, Since.COMPARED_DATA
-        )
         has_other_form = (
             access.ticket_number is None and form_version != access.registration.payload.form_version
         )
         difference: DataDifference | UnsetType = UNSET
         # If the person's own details are unchanged, the change is private (only metadata or the form
         # version), or there is no change at all.
-        if can_compare and _own_details(old) == _own_details(new):
+        if _own_details(old) == _own_details(new):
             new = msgspec.structs.replace(old, metadata=new.metadata, metadata_authors=new.metadata_authors)
             if old != new or has_other_form:
                 difference = DataDifference.PRIVATE
@@ -426,7 +422,6 @@ class CorrectionOperations:
         contact = body.contact or ContactChange()
         faults: list[FieldFault] = []
         if old_person is None:
-            await self._submitter.gateway.require_rules(cached_event.partition, Since.TICKET_CLAIMS)
             old_person = Person("", cleaned_email(contact.email or ""), cached_event.event.spec.title.default)
             faults += check_email(
                 "/contact/email", contact.email or "", self._settings.current.private_domains
@@ -483,7 +478,6 @@ class CorrectionOperations:
             raise invalid_body(*faults)
         if same_email(email, old_person.email):
             raise invalid_body(FieldFault("/email", "email_same"))
-        await self._submitter.gateway.require_rules(cached_event.partition, Since.GUEST_ADDRESSES)
         new_person = msgspec.structs.replace(old_person, email=cleaned_email(email))
         form_version = cached_event.event.spec.form.version
         payload = await self._encrypt(new_person, form_version, access, request)

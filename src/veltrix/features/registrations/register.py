@@ -27,7 +27,6 @@ from veltrix.domain.orders.referrals import clean_referral
 from veltrix.domain.orders.registration import Arrangement, InvoiceWish, PaymentMethod, Source
 from veltrix.domain.outcomes import MEMBERSHIP_REFUSALS, UNPAID_REFUSALS, Refusal
 from veltrix.domain.rules.slots.choosing import ticket_kinds
-from veltrix.domain.rules_versions import Since
 from veltrix.domain.seats.hall import hall_of
 from veltrix.features.registrations.consents import record_permissions
 from veltrix.features.registrations.metadata import write_metadata
@@ -379,9 +378,6 @@ class RegisterHandler:
             field = "/paid"
         elif body.arrangement:
             field = "/arrangement"
-        # During an upgrade, the decider may still run older business rules, which lack these fields.
-        if field and not await self._submitter.gateway.has_journal(cached_event.partition):
-            raise invalid_body(FieldFault(field, "needs_upgrade"))
 
     async def limit_total(
         self, cached_event: CachedEvent, envelope: Envelope, shown_minor: int | None
@@ -389,7 +385,7 @@ class RegisterHandler:
         """Cap the command's total at the price shown to the buyer, if the partition's rules version
         supports a cap.
         """
-        if shown_minor is not None and await self._submitter.gateway.has_journal(cached_event.partition):
+        if shown_minor is not None:
             assert isinstance(envelope.body, Register)
             envelope.body.max_total_minor = shown_minor
 
@@ -401,9 +397,8 @@ class RegisterHandler:
 
     def add_referral(self, cached_event: CachedEvent, envelope: Envelope, text: str) -> None:
         """Give the order its referral. Under older rules it is left out, because it must not cost a sale."""
-        if self._submitter.gateway.progress[cached_event.partition].rules_version >= Since.REFERRALS:
-            assert isinstance(envelope.body, Register)
-            envelope.body.referral = clean_referral(text) or UNSET
+        assert isinstance(envelope.body, Register)
+        envelope.body.referral = clean_referral(text) or UNSET
 
     async def _earlier_decision(
         self, identity: RequestIdentity, cached_event: CachedEvent, body: RegisterBody
@@ -573,8 +568,6 @@ class RegisterHandler:
         """
         event_id = cached_event.event.id
         if not any(ticket.attendee is not None and ticket.attendee.email for ticket in body.tickets):
-            return None
-        if not await self._submitter.gateway.has_rules(cached_event.partition, Since.GUEST_ENCRYPTION):
             return None
         guests: list[Guest | None] = []
         for index, ticket in enumerate(body.tickets):

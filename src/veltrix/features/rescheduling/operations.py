@@ -188,7 +188,6 @@ class RescheduleOperations:
             return await self._submitter.decided_response(request, first_decision)
         if (versions := request.if_match()) is not None and event.version not in versions:
             raise Problem("precondition_failed")
-        await self._submitter.gateway.require_rules(cached_event.partition, Fix.RESCHEDULING.since)
         spec = await self._new_spec(cached_event, body)
         # If a whole series moves, pass on what it has announced (`told`), so that nobody is notified twice.
         if request.series and spec.series:
@@ -230,8 +229,6 @@ class RescheduleOperations:
             raise Problem(Refusal.NOT_OPEN)
         else:
             spec = _postponed(old_spec, body, now_ms)
-        if spec.time_zone != old_spec.time_zone and not await has_rules(Fix.UNKNOWN_TIMES.since):
-            raise Problem("upgrade_in_progress")
         # The draw may have moved too, which is restricted once people have entered it.
         if (
             spec.draw != old_spec.draw
@@ -252,8 +249,7 @@ class RescheduleOperations:
             and is_refundable
             and await self._queries.registrations(Filter(event.id), after=-1, limit=1)
         ):
-            follows_start = await has_rules(Fix.OFFER_ENDS_AT_START.since)
-            spec = with_requested_offer(spec, now_ms, follows_start=follows_start)
+            spec = with_requested_offer(spec, now_ms, follows_start=True)
         return with_offer_until_start(spec)
 
     @Operation(
@@ -302,9 +298,7 @@ class RescheduleOperations:
         old_spec = cached_event.event.spec
         now_ms = self._clock.now_ms()
         spec = await self._new_spec(cached_event, body)
-        shift_minutes = (
-            total_shift_minutes(event, spec) if await has_rules(Fix.MESSAGES_FOLLOW_EVENT.since) else 0
-        )
+        shift_minutes = total_shift_minutes(event, spec)
         rescheduled_event = replace(event, spec=spec, moves=Moves(now_ms, shift_minutes=shift_minutes))
         moved_row_keys = set(moved_rows(old_spec, spec))
         remainder = spec.remainder()

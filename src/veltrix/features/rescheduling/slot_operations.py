@@ -173,8 +173,6 @@ class SlotOperations:
         note = sanitize_line(" ".join((body.note or "").split())) or UNSET
         cached_event = await self._event_cache.find(event.id)
         change = ChangeEvent(event.spec, event.version, slot_note=note)
-        if note and not await self._system_commands.can_decide(cached_event, change):
-            raise Problem("upgrade_in_progress")
         await self.start_cancellation_job(
             request, event, SlotCancellationParams(body.slots, day=None, note=note), request.recorded_key
         )
@@ -236,12 +234,10 @@ class SlotOperations:
         page = await self._queries.registrations(Filter(event.id, ACTIVE), progress.after, _PAGE_SIZE)
         if not page or finished_refusal(event):
             return Step.DONE
-        # This dummy command only tests whether the current rules can cancel several items together.
-        at_once = await self._system_commands.can_decide(cached_event, Cancel("", together=(1,)))
         cancellations = [
             (registration, command)
             for registration in page
-            if (command := _next_cancel_command(event.spec, registration, at_once=at_once))
+            if (command := _next_cancel_command(event.spec, registration, at_once=True))
         ]
         for registration, command in cancellations:  # check the version: the holder may be swapping slots
             decided = await submit(

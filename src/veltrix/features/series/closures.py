@@ -16,7 +16,6 @@ from msgspec import UNSET, Meta
 from veltrix.domain import limits
 from veltrix.domain.figures import Figures, figures_by_item
 from veltrix.domain.orders.registration import ACTIVE
-from veltrix.domain.rules_versions import Since
 from veltrix.features.bulk.job_operations import JobOut, job_created
 from veltrix.features.series.occurrence_generator import series_api_key, series_local_now
 from veltrix.features.series.records import Occurrence, Series, SeriesStore
@@ -148,8 +147,6 @@ class ClosureOperations:
         if job_id and (started := await self._jobs.records.get(key.organizer, job_id)):
             return job_created(started, request.language)
         plan = await self._plan(key.organizer, series_id, body)
-        # A series belongs to no partition, so partition 0 stands for the deployment's rules version.
-        await self._gateway.require_rules(0, Since.CLOSED_PERIODS)
         params = SeriesUpdateParams(
             series_id,
             event=next((view.event.id for _, view in plan.published), ""),

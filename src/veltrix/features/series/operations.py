@@ -19,7 +19,6 @@ from veltrix.domain import limits
 from veltrix.domain.commands import CloseEvent
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import EVENT, SERIES, command_id, is_id
-from veltrix.domain.rules_versions import Since
 from veltrix.features.events.copies import body_of_spec
 from veltrix.features.series.occurrence_generator import OccurrenceGenerator, unscheduled_occurrences
 from veltrix.features.series.occurrence_settings import with_open_slots
@@ -47,7 +46,6 @@ from veltrix.foundation.records.store import Record
 from veltrix.foundation.schemas.recurrence import (
     Recurrence,
     is_finite,
-    is_supported_by_0_7,
     validate_recurrence,
 )
 from veltrix.foundation.web.cursors import encode_cursor, page_size, parse_cursor
@@ -193,9 +191,6 @@ class SeriesOperations:
 
     async def _require_recurrence_support(self, recurrence: Recurrence) -> None:
         """Raise `Problem` if release 0.7.0 cannot read the rule and the upgrade from it is not complete."""
-        if not is_supported_by_0_7(recurrence.rule):
-            # A series belongs to no partition, so partition 0 stands for the deployment's rules version.
-            await self._submitter.gateway.require_rules(0, Since.EXTENDED_RECURRENCE)
 
     @staticmethod
     def _validate(recurrence: Recurrence, zone: str) -> Recurrence:

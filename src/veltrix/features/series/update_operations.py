@@ -15,7 +15,6 @@ from msgspec import Meta
 
 from veltrix.domain import limits
 from veltrix.domain.identifiers import EVENT, is_id
-from veltrix.domain.rules_versions import Fix, Since
 from veltrix.features.bulk.job_operations import JobOut, job_created
 from veltrix.features.events.operations import EVENT_CHANGE_ERRORS
 from veltrix.features.rescheduling.operations import RescheduleOperations
@@ -230,11 +229,6 @@ class SeriesUpdateOperations:
         job_id = await self.updates.find_job_id(key.organizer, series_id, job_key)
         if body.reschedule and (body.patch is not None or body.what is not What.CHANGE):
             raise invalid_body(FieldFault("/reschedule", "only_reschedule"))
-        if body.keep_donations:
-            # A series belongs to no partition, so partition 0 stands for the deployment's rules version.
-            await self._gateway.require_rules(0, Fix.UNIFORM_RETURNS.since)
-        if body.keep_own_texts:
-            await self._gateway.require_rules(0, Since.SERIES_TEXTS)
         if not job_id and (change := body.reschedule or body.patch) is not None:
             if body.all_upcoming and body.patch and isinstance(hall := body.patch.get("hall"), str):
                 await self.updates.check_hall(key.organizer, series_id, body.event, hall)

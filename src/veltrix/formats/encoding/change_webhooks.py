@@ -27,8 +27,8 @@ from veltrix.domain.facts import (
     FactKind,
     NumberedFact,
 )
+from veltrix.domain.history.accounts import order_of_invoice
 from veltrix.domain.orders.registration import Invoice, Registration
-from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.formats.encoding.id_ranges import IdRanges
 from veltrix.formats.encoding.public_facts import PublicDecision, PublicEvent, PublicRegistration, public_fact
 from veltrix.formats.encoding.wire import FACT_VERSION, rfc3339

@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.terms import FullRefund, QuantityDiscount
+from veltrix.domain.history.accounts import account_of
 from veltrix.domain.money.refunds import cap_refund_deadlines, usable_terms
 from veltrix.domain.money.returns import full_refund_for
 from veltrix.domain.orders.registration import PromisedRefund, Registration, Ticket
-from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.formats.formatting.formats import format_percent
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.formats.formatting.slot_labels import ticket_kind_label

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from heapq import heapify, heappop, heappush
 from typing import Final
 
@@ -27,9 +27,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, Outcome
-from veltrix.domain.rules.bridge.commands import for_old_rules
-from veltrix.domain.rules.bridge.versions import oldest_rules_for, required_rules
-from veltrix.domain.rules_versions import Fix, Since
+from veltrix.domain.rules_versions import Fix, required_rules
 from veltrix.formats.encoding.wire import encode_command
 from veltrix.foundation.commands.append_health import AppendHealth
 from veltrix.foundation.commands.intake import Intake, QueueEntry
@@ -191,7 +189,7 @@ class CommandGateway:
         """
         progress = self.progress[partition]
         if progress.rules_version < limits.NEWEST_RULES:
-            envelope = await self._adapt_to_rules_version(partition, envelope)
+            await self.require_rules_for(partition, envelope.body)
         self.admit(partition, envelope.event, newcomer=type(envelope.body) is Register)
         record = Record(encode_command(envelope), trace, self._replies.address)
         if len(record.value) > limits.RECORD_MAX_BYTES:  # a command can be much larger than its request
@@ -253,10 +251,6 @@ class CommandGateway:
         is_earlier = event.spec.slot_rows and not await self.has_rules(partition_of(event.id), since)
         return since - 1 if is_earlier else limits.NEWEST_RULES
 
-    async def has_journal(self, partition: int) -> bool:
-        """Return whether the partition's rules version records movements of money in the journal."""
-        return await self.has_rules(partition, Since.JOURNAL)
-
     async def require_rules(self, partition: int, version: int) -> None:
         """Raise `Problem` upgrade_in_progress unless the partition adopts this version within seconds."""
         deadline_s = self._clock.monotonic_s() + RULES_ADOPTION_WAIT_S
@@ -268,18 +262,6 @@ class CommandGateway:
     async def require_rules_for(self, partition: int, command: Command) -> None:
         """Raise `Problem` upgrade_in_progress if `append_and_wait` would, so that callers can fail early."""
         await self.require_rules(partition, required_rules(command))
-
-    async def _adapt_to_rules_version(self, partition: int, envelope: Envelope) -> Envelope:
-        """Return the command in a form that the partition's rules version supports, or raise `Problem`."""
-        version = oldest_rules_for(envelope.body)
-        if self.progress[partition].rules_version >= version:
-            return envelope
-        # Wait for a version that can read at least a translation of the command. The partition may turn out
-        # to be new enough for the original.
-        await self.require_rules_for(partition, envelope.body)
-        if await self.has_rules(partition, version):
-            return envelope
-        return replace(envelope, body=for_old_rules(envelope.body))
 
     def _trace_wait(self, trace: str, began_s: float, ended_s: float, *, decided: bool) -> None:
         if (span_parent := self._tracer.sampled_context(trace)) is not None:

@@ -15,8 +15,7 @@ from veltrix.domain.commands import Actor, Command, Envelope, ReleaseHold
 from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import REGISTRATION, command_id, partition_of
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.bridge.versions import required_rules
-from veltrix.domain.rules_versions import Fix
+from veltrix.domain.rules_versions import Fix, required_rules
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.foundation.records.batches import small_batches

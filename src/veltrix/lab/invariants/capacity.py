@@ -41,7 +41,6 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
-from veltrix.domain.rules_versions import Fix, Since
 from veltrix.lab.invariants.slots import slot_capacities, wrong_slots
 from veltrix.lab.invariants.tickets import CodeUses, wrong_tickets
 from veltrix.lab.invariants.usable_tickets import unusable_tickets
@@ -211,10 +210,7 @@ class CapacityModel:
         spec = model.event.spec
         # Older rules may give places in a cancelled or past time, and a transferred ticket had its place
         # before.
-        checks_ticket_times = (
-            self.rules_version >= Fix.UNIFORM_SALE_CHECKS.since
-            and fact.kind is not FactKind.REGISTRATION_RECEIVED
-        )
+        checks_ticket_times = fact.kind is not FactKind.REGISTRATION_RECEIVED
         is_chosen = _is_chosen(model, command, before, registration) and not model.has_waiting_entries(
             self.now_ms
         )
@@ -454,7 +450,7 @@ def _is_chosen(
     model: _EventModel, command: Envelope | None, before: Registration | None, after: Registration
 ) -> bool:
     """Return whether an organizer chose this order: by an option, or while the waitlist is paused."""
-    if command is None or command.actor is not Actor.ORGANIZER or model.rules_version < Since.OVERTAKING:
+    if command is None or command.actor is not Actor.ORGANIZER:
         return False
     match command.body:
         case Register(order=rebooked_order, ahead_of_waitlist=is_ahead) if before is None:
@@ -533,10 +529,6 @@ def _waiter_with_priority(model: _EventModel, need: _Need, drawn_arrival: int | 
         if drawn_arrival is not None:
             if other.arrival < drawn_arrival and _overlap(other.need, need) and model.fits(other.need):
                 return other.registration
-        elif model.rules_version < Since.WAITLIST_BY_POOL:
-            has_priority = _overlap(other.need, need) if strict else model.fits(other.need)
-            if has_priority:
-                return other.registration
         elif _overlap(other.need, need):
             blocks_shared_pool = strict and _shares_insufficient_pool(model, other.need, need)
             if blocks_shared_pool or _can_be_promoted(model, other):
@@ -600,12 +592,7 @@ def _is_blocked_by_earlier_party(model: _EventModel, waiter: _Waiter) -> bool:
     From `Since.WAITLIST_BY_POOL` on, a party claims only the pools that have too few seats for it.
     """
     return _is_strict(model) and any(
-        other.arrival < waiter.arrival
-        and (
-            _overlap(other.need, waiter.need)
-            if model.rules_version < Since.WAITLIST_BY_POOL
-            else _shares_insufficient_pool(model, other.need, waiter.need)
-        )
+        other.arrival < waiter.arrival and (_shares_insufficient_pool(model, other.need, waiter.need))
         for other in model.waiting.values()
     )
 

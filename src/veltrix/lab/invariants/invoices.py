@@ -17,6 +17,7 @@ from msgspec import UNSET
 from veltrix.domain.accounts.account import Account, Pot
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.history.accounts import account_of
 from veltrix.domain.money.invoicing import other_lines, spans_other_registrations, transferred_ticket_numbers
 from veltrix.domain.orders.registration import SEATED, Invoice, InvoiceLine, Registration, RegistrationStatus
 from veltrix.domain.rules.billing import (
@@ -25,7 +26,6 @@ from veltrix.domain.rules.billing import (
     invoices_of,
     order_awaiting_invoice,
 )
-from veltrix.domain.rules.bridge.accounts import account_of
 
 
 def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:

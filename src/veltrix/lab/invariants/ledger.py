@@ -15,7 +15,6 @@ from typing import Final
 from veltrix.domain.commands import KIND_OF, AdoptRules, ContinuePromotions, CorrectTime
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
-from veltrix.domain.rules_versions import Since
 from veltrix.ports.ledger import PartitionHead, Term
 
 _ADOPT_RULES: Final = KIND_OF[AdoptRules]
@@ -174,8 +173,6 @@ class LedgerMonitor:
             elif head.term == before.term and head.owner != before.owner:
                 yield f"{where}: {before.owner} and {head.owner} are owners under one term, {head.term}"
             names = ["next_offset", "next_seq", "relayed_seq"]
-            if head.rules_version < Since.TIME_CORRECTION:
-                names.append("log_time_ms")
             for name in names:
                 old, new = getattr(before, name), getattr(head, name)
                 if new < old:

@@ -18,11 +18,10 @@ from veltrix.domain.accounts.account import Pot
 from veltrix.domain.accounts.journal import POTS_OUTSIDE_ACCOUNT
 from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
+from veltrix.domain.history.accounts import account_of
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.orders.registration import SEATED, Registration, Source
-from veltrix.domain.rules.bridge.accounts import account_of
-from veltrix.domain.rules_versions import Since
 
 NEARLY_PAID_RULES_VERSION: Final = 6
 """The first version of the business rules in which a nearly paid registration does not expire, and unpaid
@@ -93,7 +92,7 @@ def check_cancelled_events(facts: Iterable[NumberedFact]) -> Iterator[str]:
             registrations[fact.registration.id] = numbered.partition, fact.registration
     for partition, registration in registrations.values():
         spec = cancelled.get(registration.event)
-        if spec is None or rules_versions.get(partition, 1) < Since.JOURNAL:
+        if spec is None:
             continue
         if due_minor := account_of(spec, registration).due_minor():
             yield f"{registration.id} is still charged {due_minor} for a cancelled event"

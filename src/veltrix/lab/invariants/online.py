@@ -17,6 +17,7 @@ from msgspec import UNSET
 from veltrix.domain.accounts.account import Account, Pot, RefundStatus
 from veltrix.domain.events.event import EventSpec, EventStatus, Text
 from veltrix.domain.facts import FactKind, NumberedFact
+from veltrix.domain.history.accounts import account_of
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.orders.registration import (
     SEATED,
@@ -26,7 +27,6 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Source,
 )
-from veltrix.domain.rules.bridge.accounts import account_of
 
 _ANY_EVENT: Final = EventSpec("", Text("", {}), "UTC", "", "", (), ())
 """A placeholder event. Accounts take only VAT rates from their event, and these checks ignore VAT."""

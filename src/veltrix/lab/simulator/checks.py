@@ -33,7 +33,6 @@ from veltrix.domain.facts import OVERTAKINGS, FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id, split_arrival
 from veltrix.domain.orders.registration import Registration, Source
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.rules_versions import Since
 from veltrix.features.journal.rebookings_legacy import LegacyRebookings
 from veltrix.formats.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.formats.encoding.wire import decode_command
@@ -496,7 +495,7 @@ async def _history(
         strict=spec.waitlist is not None and spec.waitlist.mode.value == "strict",
         holds=spec.holds is not None,
         exclusive=kinds <= _MODELLED_FACTS and is_stable and len(versions) == 1,
-        blocks_only_insufficient_pools=min(versions) >= Since.WAITLIST_BY_POOL,
+        blocks_only_insufficient_pools=True,
     )
     rows, pools = None, None
     if kinds <= _COMPARABLE_FACTS and is_stable:

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from itertools import count
 from typing import Any, Final
 
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.loop import CURRENT_PROCESS, SimProcess
 from veltrix.lab.simulator.network import Network, Reply, Server
 from veltrix.ports.coordinator import Grant

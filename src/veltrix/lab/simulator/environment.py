@@ -113,7 +113,6 @@ def forbid_nondeterminism() -> Generator[None]:
 
 NEWEST_RULES_VERSION = max(decider.RULES)
 """The newest version of the business rules, which only the simulated new release knows."""
-_ALL_RULES: Final = tuple(decider.RULES.values())
 
 
 class _RulesByRelease(Mapping[int, Any]):
@@ -181,24 +180,13 @@ def choose_lowered_limits(random: Random) -> dict[str, float]:
 
 @contextmanager
 def override_limits(overrides: Mapping[str, float]) -> Generator[None]:
-    """Override limits in all rules versions.
-
-    This must also cover the run's audit, which replays the decisions.
-    """
-    modules = dict.fromkeys(rules.limits for rules in _ALL_RULES)
-    originals = [
-        (module, name, getattr(module, name))
-        for module in modules
-        for name in overrides
-        if hasattr(module, name)
-    ]
+    """Override limits. This must also cover the run's audit, which replays the decisions."""
+    originals = {name: getattr(limits, name) for name in overrides}
     try:
-        for module, name, _ in originals:
-            setattr(module, name, overrides[name])
+        vars(limits).update(overrides)
         yield
     finally:
-        for module, name, original in originals:
-            setattr(module, name, original)
+        vars(limits).update(originals)
 
 
 SITE_PROBABILITIES: Final = (0.01, 0.05, 0.25)

@@ -82,13 +82,12 @@ async def take_precautions(foundation: Foundation, rules_version: int) -> None:
     previous one may have been used after the backup.
     """
     restore = await _save_restore(foundation)
-    if rules_version >= Since.RESTORE_PRECAUTIONS:
-        await asyncio.gather(
-            *(
-                _adopt_rules(foundation, partition, rules_version)
-                for partition in range(foundation.ports.log.identity.partitions)
-            )
+    await asyncio.gather(
+        *(
+            _adopt_rules(foundation, partition, rules_version)
+            for partition in range(foundation.ports.log.identity.partitions)
         )
+    )
     async for views in event_batches(foundation.ports.queries):
         await asyncio.gather(*(_mark_restored(foundation, view, restore) for view in views))
         for view in views:
@@ -260,16 +259,15 @@ async def _adopt_rules(foundation: Foundation, partition: int, version: int) -> 
 
 
 async def _mark_restored(foundation: Foundation, view: EventView, restore: Restore) -> None:
-    if await foundation.submitter.gateway.has_rules(view.partition, Since.RESTORE_PRECAUTIONS):
-        # Lost orders may have used ticket numbers, so skip a range that depends on the time since the event's
-        # creation or last restore. The resulting fact names the first number after that range.
-        since_ms = max(view.event.created_ms, view.counters.restored_ms)
-        numbers_to_skip = ticket_numbers_to_skip(since_ms, restore.restored_ms, view.counters.tickets_skipped)
-        command = MarkRestored(restore.restored_ms, numbers_to_skip)
-        marked = (await submit(foundation, view.event, command, subject="", restore=restore)).result_fact
-        if marked and (next_number := marked.fact.ticket_number):
-            skipped = range(next_number - numbers_to_skip, next_number)
-            await foundation.stores.restores.note_skipped_tickets(view.event, skipped, restore.restored_ms)
+    # Lost orders may have used ticket numbers, so skip a range that depends on the time since the event's
+    # creation or last restore. The resulting fact names the first number after that range.
+    since_ms = max(view.event.created_ms, view.counters.restored_ms)
+    numbers_to_skip = ticket_numbers_to_skip(since_ms, restore.restored_ms, view.counters.tickets_skipped)
+    command = MarkRestored(restore.restored_ms, numbers_to_skip)
+    marked = (await submit(foundation, view.event, command, subject="", restore=restore)).result_fact
+    if marked and (next_number := marked.fact.ticket_number):
+        skipped = range(next_number - numbers_to_skip, next_number)
+        await foundation.stores.restores.note_skipped_tickets(view.event, skipped, restore.restored_ms)
 
 
 async def _extend_holds(foundation: Foundation, event: Event, restore: Restore) -> None:

@@ -36,7 +36,6 @@ from veltrix.domain.notices import (
     thread_of,
 )
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.rules_versions import Since
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import OFF, Tracer
 from veltrix.ports.errors import Fenced, PortError, Unavailable
@@ -512,7 +511,7 @@ class Planner:
         """
         if partition not in self._upgraded and partition not in self._not_upgraded:
             head = await self.queries.head(partition)
-            if head is not None and head.rules_version >= Since.JOURNAL:
+            if head is not None:
                 self._upgraded.add(partition)
             else:
                 self._not_upgraded.add(partition)

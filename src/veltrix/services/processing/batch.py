@@ -42,7 +42,6 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.outcomes import Decision, Refusal, split_keys
 from veltrix.domain.outcomes import Outcome as Decided
-from veltrix.domain.rules_versions import Since
 from veltrix.domain.state import EventState, PartitionState, RequiredKeys, collect_needs, stays_loaded
 from veltrix.formats.encoding.wire import WireError, decode_command, describe_invalid_value
 from veltrix.ports.errors import Unavailable
@@ -305,9 +304,7 @@ def _decide_entry(state: PartitionState, entry: Entry, quarantined: Mapping[int,
         return _drop_long_texts(judgement) if reason.startswith(WITHOUT_TEXTS) else judgement
     if isinstance(decoded, WireError):
         return refuse_record(state, record.offset, decoded.refusal, str(decoded))
-    if state.rules_version >= Since.VALUE_CHECKS and (
-        fault := describe_invalid_value(decoded) or _describe_rules_downgrade(state, decoded)
-    ):
+    if fault := describe_invalid_value(decoded) or _describe_rules_downgrade(state, decoded):
         return _drop_long_texts(refuse_record(state, record.offset, Refusal.MALFORMED, fault, decoded))
     return judge(state, decoded, record.offset, record.append_ms)
 
@@ -315,8 +312,8 @@ def _decide_entry(state: PartitionState, entry: Entry, quarantined: Mapping[int,
 def _describe_rules_downgrade(state: PartitionState, envelope: Envelope) -> str:
     """Return an error text if the command asks for older business rules, which is never valid; else ""."""
     body = envelope.body
-    if isinstance(body, AdoptRules) and body.version < state.rules_version:
-        return f"rules version {body.version} is older than {state.rules_version}, which is in use"
+    if isinstance(body, AdoptRules) and body.version < state.rules_in_force:
+        return f"rules version {body.version} is older than {state.rules_in_force}, which is in use"
     return ""
 
 
@@ -356,7 +353,7 @@ def _classify_error(error: Exception, state: PartitionState, entry: Entry, index
 def _asks_for_rules(state: PartitionState, entry: Entry) -> bool:
     """Whether the record requests a rules upgrade while the partition's current rules are supported."""
     adopts = isinstance(entry.decoded, Envelope) and isinstance(entry.decoded.body, AdoptRules)
-    return adopts and state.rules_version in RULES
+    return adopts and state.rules_in_force in RULES
 
 
 def _collect_changed_rows(changes: Changes, changed: dict[str, EventState]) -> None:

@@ -159,7 +159,7 @@ class Processor:
         """Fence older owners, check that log and ledger match, and reset the state to the stored head."""
         identity = self.log.identity
         stored_head = await self.ledger.head(self.partition)
-        if stored_head is not None and stored_head.rules_version not in RULES:
+        if stored_head is not None and max(stored_head.rules_version, limits.BASE_RULES) not in RULES:
             raise RulesUnknown(
                 f"partition {self.partition} is under rules version {stored_head.rules_version}, which this "
                 "version of Veltrix does not know. Start the version that made it, or a newer one."

@@ -17,7 +17,8 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Protocol, TypeVar
 
 from veltrix.domain import limits
-from veltrix.domain.decider import NEWEST_RULES, RulesUnknown
+from veltrix.domain.decider import RulesUnknown
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.observability.diagnosis import Diagnosis, by_partition
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import OFF, Tracer

@@ -28,9 +28,8 @@ from veltrix.domain.commands import (
     ExtendHold,
     Remind,
 )
-from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.identifiers import command_id
-from veltrix.domain.rules_versions import Since
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.formats.encoding.wire import encode_command
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
@@ -185,14 +184,12 @@ class Ticker:
         return appended
 
     async def _find_due(self, partition: int, now_ms: int) -> list[DueItem]:
-        rules_version = self._rules.get(partition, 0)
-        # Ask only for the kinds of work that the partition's rules version supports.
         due_items = await self.ledger.due(
             partition,
             now_ms,
             limits.DUE_PER_TICK,
-            reminders=rules_version >= Since.REMINDERS,
-            outlasting=rules_version >= Since.HOLDS_END_WITH_EVENT,  # holds that outlast their event
+            reminders=True,
+            outlasting=True,  # holds that outlast their event
         )
         if not due_items:  # avoids reading the log when nothing is due
             return []

@@ -19,7 +19,6 @@ from typing import Protocol
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, CorrectHold, CorrectTime, Envelope
 from veltrix.domain.identifiers import command_id
-from veltrix.domain.rules_versions import Since
 from veltrix.formats.encoding.wire import WireError, decode_command, encode_command
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
@@ -116,8 +115,6 @@ class TimeCorrection:
         if now_s < state.next_check_s:
             return 0
         state.next_check_s = now_s + limits.CLOCK_CHECK_S
-        if head.rules_version < Since.TIME_CORRECTION:
-            return 0
         if head.next_offset <= state.correction_offset:  # wait for that decision
             state.next_check_s = now_s
             return 0

@@ -21,7 +21,7 @@ from veltrix.adapters.etcd.membership import Membership
 from veltrix.adapters.etcd.names import KeyNames
 from veltrix.adapters.etcd.reconciler import Claim, Reconciler
 from veltrix.adapters.etcd.transport import LeaseGone
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 
 LAST_SEEN_REVISION = 44
 """The revision that the reconciler saw before etcd lost its data and began again at 1."""

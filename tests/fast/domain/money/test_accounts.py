@@ -13,6 +13,7 @@ from random import Random
 
 import pytest
 from msgspec import UNSET
+from veltrix.domain.rules.bridge.commands import for_old_rules
 
 from tests.support.domain.account_laws import JournalSums
 from tests.support.domain.conference import TRANSFER
@@ -22,11 +23,10 @@ from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource, Pot, RefundStatus
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms
+from veltrix.domain.history.accounts import account_of
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.orders import order_of, payment_id
 from veltrix.domain.orders.registration import PaymentMethod
-from veltrix.domain.rules.bridge.accounts import account_of
-from veltrix.domain.rules.bridge.commands import for_old_rules
 from veltrix.domain.statement import statement_of
 
 TICKETS, ADDONS = ("std", "student"), ("rust", "dinner")

@@ -34,9 +34,10 @@ from tests.support.domain.random_commands import CommandGenerator, any_intent, a
 from tests.support.rules_versions import VERSION_7, VERSION_8, VERSION_9
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
-from veltrix.domain.decider import NEWEST_RULES, Judgement
+from veltrix.domain.decider import Judgement
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms, PoolSpec, TaxPart, Waitlist
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.invoicing import (
     invoice_payload,

@@ -30,10 +30,11 @@ from tests.support.domain.refunds import held_money
 from tests.support.rules_versions import MONEY_SOURCES
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
-from veltrix.domain.decider import NEWEST_RULES, Judgement
+from veltrix.domain.decider import Judgement
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import LATE_PAYMENT, NEARLY_PAID, PAID_AFTER_TRANSFER, PAYMENT_QUESTION, FactKind
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
 from veltrix.domain.orders.registration import (

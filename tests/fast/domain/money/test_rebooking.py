@@ -17,8 +17,9 @@ from tests.support.domain.partition import dummy_payload, event_spec, make_ticke
 from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.commands import Actor
-from veltrix.domain.decider import NEWEST_RULES, judge
+from veltrix.domain.decider import judge
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms, RefundStep
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.notices import addressees

@@ -21,7 +21,7 @@ from tests.support.slots import programme_item
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.limits import NEWEST_RULES
-from veltrix.domain.rules.bridge.versions import required_rules
+from veltrix.domain.rules_versions import required_rules
 
 SCAN_NUMBERS = count()
 GROUP_DISCOUNT = {"min_tickets": 4, "percent": 25, "all_tickets": True}

@@ -14,7 +14,7 @@ from tests.support.platform import EVENT, running_platform
 from veltrix.domain.commands import CreateEvent
 from veltrix.domain.events.event import SETTINGS
 from veltrix.domain.limits import BASE_RULES
-from veltrix.domain.rules.bridge.versions import oldest_rules_for
+from veltrix.domain.rules_versions import required_rules
 from veltrix.domain.validation.event import check_spec
 from veltrix.features.events.copies import copy_request_body
 from veltrix.foundation.schemas.events import EventIn
@@ -62,7 +62,7 @@ def test_a_setting_needs_its_rules_version(name):
     setting = SETTINGS[name]
     spec = event_spec(**{setting.attribute: non_default_value(name)})
     partition = partition_with_rules(11)
-    assert oldest_rules_for(CreateEvent(spec, "")) == setting.since
+    assert required_rules(CreateEvent(spec, "")) == setting.since
     stored = partition.event(partition.create(spec, opened=False)).spec
     assert stored == (event_spec() if setting.since > 11 else spec)
 

@@ -23,8 +23,8 @@ from tests.support.series.series import create_weekly_series
 from tests.support.series.series import fetch_dates as dates_of
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Envelope
-from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.orders import order_of
 from veltrix.features.invoices.bills import orders_of
 from veltrix.foundation.records.bookings import BookingEntry, BookingStage, booking_records

@@ -14,7 +14,7 @@ from tests.support.payments.transfers import TRANSFER_PAYMENT, begin_bank_refund
 from tests.support.platform import local_today, new_idempotency_key, order_body, running_platform
 from tests.support.registrations.history import record_mail_notices
 from tests.support.series.date_changes import create_rebookable_series, submit_date_change
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 
 pytestmark = pytest.mark.extended
 

@@ -36,7 +36,7 @@ from tests.support.series.passes import book, buy_pass, create_pass_sale, post_a
 from tests.support.series.series import fetch_dates
 from tests.support.site.my_tickets import wait_for_ticket_mails
 from tests.support.stored_kinds import record_kinds, tables
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.formats.encoding.encryption import DecryptionError, decrypt_secret
 from veltrix.formats.encoding.wire import decode_command
 from veltrix.foundation.schemas.personal_data import decrypt_payloads

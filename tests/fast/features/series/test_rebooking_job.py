@@ -24,8 +24,8 @@ from tests.support.series.date_changes import (
 from tests.support.series.processes import simulate
 from veltrix.domain import limits
 from veltrix.domain.commands import JoinOccurrence
-from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.features.series.occurrence_generator import series_api_key
 from veltrix.features.series.rebooking.job import RebookingJob, RebookingParams
 from veltrix.features.series.rebooking.rebooking_legacy import LegacyParams, LegacyRebookingJob

@@ -20,10 +20,10 @@ from msgspec import UNSET, Struct, UnsetType
 from tests.support.domain.partition import Partition
 from tests.support.domain.random_commands import CommandGenerator, any_intent, any_spec
 from veltrix.domain.commands import KINDS, CreateEvent, Envelope, OpenEvent
-from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.events.event import EventSpec, Text
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.state import PartitionState
 from veltrix.formats.encoding.wire import (
     NUMBER_MAX,

@@ -70,11 +70,11 @@ async def test_a_command_that_waited_for_the_newest_rules_is_not_translated(monk
 
 
 async def test_version_check_is_skipped_under_the_newest_rules(monkeypatch):
-    """The test deletes `oldest_rules_for`, so the request would fail if the gateway called it."""
+    """The test deletes `required_rules`, so the request would fail if the gateway called it."""
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         await platform.open_event()
-        monkeypatch.delattr("veltrix.foundation.commands.gateway.oldest_rules_for")
+        monkeypatch.delattr("veltrix.foundation.commands.gateway.required_rules")
         response = await platform.organizer.post("/v1/events", json=EVENT | {"slug": "second"})
         assert response.status_code == 201
 

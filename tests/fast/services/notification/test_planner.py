@@ -48,9 +48,9 @@ from veltrix.domain.commands import (
     ReleaseHold,
     RemoveAttendee,
 )
-from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.events.event import PaymentTerms, PoolSpec
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.notices import addressees
 from veltrix.formats.encoding.encryption import Person
 from veltrix.ports.errors import Unavailable

@@ -52,7 +52,6 @@ from veltrix.domain.commands import (
     ReturnMoney,
     Transfer,
 )
-from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.events.event import (
     AccessCode,
     BankTransfer,
@@ -66,6 +65,7 @@ from veltrix.domain.events.event import (
     Waitlist,
 )
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
 from veltrix.domain.money.vat import history_after

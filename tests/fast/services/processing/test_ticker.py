@@ -19,8 +19,8 @@ from tests.support.failing_database import FailingDatabase
 from tests.support.processing.harness import ProcessingHarness
 from tests.support.processing.ticker import decide, status
 from veltrix.domain import commands
-from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.events.event import BankTransfer, EventStatus, Holds, PaymentTerms, PoolSpec, Waitlist
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import AddOnStatus, RegistrationStatus
 from veltrix.domain.values import replace
 from veltrix.formats.encoding.wire import decode_command

@@ -29,9 +29,10 @@ from tests.support.wire.examples import BODIES
 from veltrix.adapters.memory import MemoryCoordinator, MemoryFeed, MemoryLog, MemoryReplies, MemoryVault
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import KINDS, Actor, Command, Envelope
-from veltrix.domain.decider import NEWEST_RULES, RULES
+from veltrix.domain.decider import RULES
 from veltrix.domain.events.event import Holds, Waitlist
 from veltrix.domain.identifiers import EVENT, command_id, entity_id
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.values import replace
 from veltrix.formats.encoding.wire import encode_command

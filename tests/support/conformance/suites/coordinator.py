@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.conformance.adapters import AdapterUnderTest
 from veltrix.adapters.memory import MemoryCluster, MemoryCoordinator
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.ports.coordinator import Coordinator
 from veltrix.ports.errors import TermsBehind, Unavailable
 from veltrix.ports.ledger import Term

@@ -24,7 +24,7 @@ from tests.support.domain.random_commands import CommandGenerator, any_intent, a
 from tests.support.manual_clock import ManualClock
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, OpenEvent
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import PaymentState, RegistrationStatus
 from veltrix.domain.state import PartitionState, RequiredKeys, collect_needs
 from veltrix.ports.event_query import EventOrder, EventQuery

@@ -67,11 +67,11 @@ from veltrix.domain.commands import (
     Transfer,
     VerifyEntry,
 )
-from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.events.event import Holds, OnlinePayment, PaymentTerms, PoolSpec, UnpaidLimit, Waitlist
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import first_offset, split_arrival
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import ACTIVE, Origin, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.rules_versions import Fix, Since

@@ -37,9 +37,9 @@ from veltrix.domain.commands import (
     OpenEvent,
     Transfer,
 )
-from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.events.event import AccessCode, EventStatus, PoolSpec, Waitlist
 from veltrix.domain.facts import FactKind
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.ports.errors import Unavailable

@@ -26,7 +26,7 @@ from veltrix.adapters.kafka.settings import MESSAGE_MAX_BYTES
 from veltrix.adapters.memory import MemoryCoordinator, MemoryVault
 from veltrix.adapters.system import SystemClock
 from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, OpenEvent
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.formats.encoding.wire import encode_command
 from veltrix.observability.metrics import NullMetrics

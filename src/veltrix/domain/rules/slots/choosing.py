@@ -31,7 +31,7 @@ def chosen_slot(
     `party_size` is not 0, the earliest slot that has not ended is used, preferring slots with room for the
     whole party.
     """
-    spec = context.timed_spec
+    spec = context.event.spec
     if requested_key:
         slot = find_slot(spec, requested_key)
     else:

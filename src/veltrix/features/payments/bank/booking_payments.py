@@ -15,9 +15,9 @@ from collections import Counter
 from msgspec import UNSET
 
 from veltrix.domain.commands import RecordPayment
+from veltrix.domain.history.accounts import is_converted
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import MoneySource, Registration, RegistrationStatus
-from veltrix.domain.rules.bridge.accounts import is_converted
 from veltrix.domain.statement import PaymentLine, payable_minor
 from veltrix.features.payments.bank.booking_payments_legacy import possible_amounts
 from veltrix.features.registrations.booked_occurrences import BookedOccurrence, OrderOccurrences

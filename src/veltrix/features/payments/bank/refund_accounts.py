@@ -18,10 +18,10 @@ from msgspec import UNSET
 
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.events.event import Event
+from veltrix.domain.history.accounts import is_first_buyer
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.orders import buyer_orders, order_of
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.rules.bridge.accounts import is_first_buyer
 from veltrix.domain.statement import PaymentLine, statement_of
 from veltrix.features.payments.bank.organizer_accounts import OrganizerAccounts, organizer_iban
 from veltrix.features.payments.bank.refund_account_store import (
@@ -497,9 +497,7 @@ class RefundAccounts:
 
         If so, accounts are also stored by registration, where that release reads them.
         """
-        return not await self._gateway.has_journal(
-            (await self._event_cache.find(registration.event)).partition
-        )
+        return False
 
 
 def transfer_lines(occurrence: BookedOccurrence) -> list[PaymentLine]:

@@ -32,7 +32,6 @@ from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import order_of, refund_id
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import PaymentLine
 from veltrix.domain.values import replace
 from veltrix.features.payments.bank.refund_account_store import RefundAccountStore
@@ -230,7 +229,7 @@ class RefundFiles:
 
     async def _new_file(self, refunds: Sequence[BankRefund]) -> RefundFile:
         events = {part.occurrence.event.id for refund in refunds for part in refund.parts}
-        has_journal = all([await self._has_journal(event) for event in sorted(events)])
+        has_journal = all([True for event in sorted(events)])
         entries = []
         for number, refund in enumerate(refunds if has_journal else limit_for_legacy_rules(refunds), 1):
             for part in refund.parts:
@@ -306,8 +305,6 @@ class RefundFiles:
         organizer has not yet chosen between refund and fee.
         """
         registration, event = occurrence = await self._occurrence(entry)
-        if not await self._has_journal(event.id):
-            return
         entry_refund_id = _refund_id(file_id, entry)
         payment_lines = _refunded_payment_lines(entry, occurrence)
         if _refund_exists(file_id, entry, occurrence):
@@ -383,7 +380,7 @@ class RefundFiles:
         """Record a refund that was sent, but whose record was lost in a restore."""
         registration = part.occurrence.registration
         payments = tuple(route.line.payment.id for route in part.routes)
-        reference = "" if await self._has_journal(registration.event) else refunded_payment_reference(part)
+        reference = ""
         command = RecordRefund(
             registration=registration.id,
             person=registration.person,
@@ -399,7 +396,6 @@ class RefundFiles:
     async def _record_return(self, file_id: str, entry: RefundFileEntry) -> None:
         occurrence = await self._occurrence(entry)
         partition = (await self._event_cache.find(occurrence.event.id)).partition
-        await self._gateway.require_rules(partition, Since.JOURNAL)
         await self._stop_using_account(file_id, entry, occurrence)
         command = _end_refund_command(
             file_id, entry, occurrence.registration, RefundStatus.FAILED, announced=False
@@ -442,7 +438,7 @@ class RefundFiles:
         return BookedOccurrence(registration, (await self._event_cache.find(registration.event)).event)
 
     async def _has_journal(self, event: str) -> bool:
-        return await self._gateway.has_journal((await self._event_cache.find(event)).partition)
+        return True
 
     async def _save(self, record: Record[RefundFile], file: RefundFile, due_ms: int) -> Record[RefundFile]:
         """Store the file. `due_ms` is when background work should resume it, or 0 if no work remains."""

@@ -209,11 +209,9 @@ class Purchases:
                 moved=is_in_joint_mail or UNSET,  # suppresses the registration's own mail
                 payer=record.value.orders.get(registration.id, UNSET),
             )
-            if record.value.is_test and await self.can_decide(
-                registration.event, replace(command, test=True)
-            ):
+            if record.value.is_test:
                 command = replace(command, test=True)
-            if is_recovered and await self.can_decide(registration.event, replace(command, recovered=True)):
+            if is_recovered:
                 command = replace(command, recovered=True)
             decided = await self.submit(record, command, _command_name("paid", record, registration.id))
             if decided is None:
@@ -243,7 +241,7 @@ class Purchases:
 
     async def can_decide(self, event: str, command: Command) -> bool:
         """Whether the event's version of the business rules supports the command."""
-        return await self._commands.can_decide(await self._event_cache.find(event), command)
+        return True
 
     async def submit(
         self, record: Record[PaymentRecord], command: Command, name: str

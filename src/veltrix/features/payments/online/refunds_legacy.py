@@ -71,8 +71,6 @@ class LegacyFailures:
         """
         if not (owed_minor or share.has_refund(refund.id, RefundStatus.SENDING)):
             return False
-        if not await self._gateway.has_journal((await self._event_cache.find(share.event.id)).partition):
-            return False
         registration = share.registration
         begin = replace(
             begin_command(record, refund, registration),

@@ -33,6 +33,7 @@ from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.accounts.journal import EntryKind
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.figures import Figures, figures_by_type
+from veltrix.domain.history.accounts import order_of_invoice
 from veltrix.domain.money.invoicing import needs_address
 from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
 from veltrix.domain.money.returns import donated_minor
@@ -46,7 +47,6 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
 )
 from veltrix.domain.rules.billing import awaits_invoice_address
-from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
 from veltrix.domain.slots.schedule import tickets_without_slot
 from veltrix.domain.statement import Statement, statement_of, without_test_money

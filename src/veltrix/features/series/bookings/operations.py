@@ -21,12 +21,11 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.identifiers import command_id, partition_of
+from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.orders.groups import group_start_indexes
 from veltrix.domain.orders.registration import PaymentMethod, RegistrationStatus, Source
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.values import replace
 from veltrix.features.events.seat_availability import SeatAvailability
 from veltrix.features.registrations.register import RegisterHandler
@@ -229,7 +228,7 @@ class BookingOperations:
         """Return whether the active business rules allow one bank transfer for individually sold
         occurrences.
         """
-        return await self._submitter.gateway.has_rules(partition_of(event_id), Fix.BOOKING_BY_TRANSFER.since)
+        return True
 
     async def _attempt(
         self,

@@ -16,10 +16,8 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus, SeriesMembership
-from veltrix.domain.identifiers import partition_of
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.passes import pass_state, pass_terms_of, total_visits, valid_until_ms, visits_left
-from veltrix.domain.rules_versions import Fix
 from veltrix.features.series.occurrence_generator import series_api_key, series_local_now
 from veltrix.features.series.passes.labels import pass_summary, pass_text
 from veltrix.features.series.passes.sync import PassSaleSync, pass_sale_fields, pass_tax
@@ -173,8 +171,6 @@ class PassSaleOperations:
         sale = await self._sale_for(series, body.price)
         if sale is not None and (currency := sale.spec.ticket_types[0].currency) != body.price.currency:
             raise invalid_body(FieldFault("/price/currency", "other_currency", {"currency": currency}))
-        if body.visits == 1 and series.events:
-            await self._gateway.require_rules(partition_of(series.events[-1]), Fix.GIFT_PASSES.since)
         tax = pass_tax(ticket_types[ticket_type_key], body.price.amount_minor)
         params = PassOfferParams(series_id, ticket_type_key, body.visits, body.months, body.price, **tax)
         # The request's idempotency key makes a retry find the same job.

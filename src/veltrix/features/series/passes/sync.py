@@ -34,7 +34,6 @@ from veltrix.domain.events.event import (
 )
 from veltrix.domain.events.local_times import local_time
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.values import replace
 from veltrix.features.events.copies import body_of_spec
 from veltrix.features.series.occupancy import PUBLISHED_STATUSES
@@ -246,7 +245,7 @@ class PassSaleSync:
 
     async def can_resume(self, sale: Event) -> bool:
         """Whether the sale's rules version allows an ended sale to resume."""
-        return await self._commands.has_fix(await self._event_cache.find(sale.id), Fix.PASSES_OUTLAST_BREAKS)
+        return True
 
     async def resume(self, sale: Event, series_id: str, settings: PassSaleSettings) -> None:
         """Turn an ended sale into a closed one, which the next sync updates and opens. Raises `Problem`."""

@@ -355,7 +355,7 @@ class PassVisits:
         command = Withdraw(visit_pass.id, tuple(sorted(took_place - booked_start_passed)) or UNSET)
         # Older versions of the business rules cannot read `upcoming`.
         with_upcoming = replace(command, upcoming=tuple(sorted(booked_start_passed - took_place)) or UNSET)
-        return with_upcoming if await self._commands.can_decide(sale, with_upcoming) else command
+        return with_upcoming
 
     async def advance(self, record: Record[Visit]) -> Record[Visit]:
         """Advance a visit as far as possible now, and return it. A `due_ms` of 0 ends the checks."""
@@ -534,7 +534,7 @@ class PassVisits:
             if usable_until_ms:
                 await self._series.pass_sales.note_returned_visit(sale.event, visit_pass.id)
                 extending = replace(command, usable_until_ms=usable_until_ms)
-                command = extending if await self._commands.can_decide(sale, extending) else command
+                command = extending
             command_name = f"{record.id}/return/{visit_pass.id}"
             if await self._commands.submit_named(sale, command, "card", command_name) is None:
                 return self._clock.now_ms() + _RETRY_MS

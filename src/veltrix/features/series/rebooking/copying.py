@@ -17,7 +17,6 @@ from veltrix.domain.commands import ChosenAddOn, Guest, Register
 from veltrix.domain.events.event import EventSpec, Form
 from veltrix.domain.orders.registration import Registration, Source, Ticket
 from veltrix.domain.rules.lookup import active_addons
-from veltrix.domain.rules_versions import Since
 from veltrix.features.registrations.consents import without_unseen_consents
 from veltrix.formats.encoding.encryption import Consent, Person, PersonalData
 from veltrix.formats.encoding.requested_files import files_by_id
@@ -82,10 +81,8 @@ class RegistrationCopier:
             seats=tuple(seats) if spec.hall and any(seats) else UNSET,
         )
         transferred = tuple(index for index, ticket in enumerate(tickets) if ticket.is_transferred)
-        if await self._submitter.gateway.has_rules(target.partition, Since.REBOOKING_KEEPS_HOLDERS):
-            command.transferred = transferred or UNSET
-        if await self._submitter.gateway.has_rules(target.partition, Since.REFERRALS):
-            command.referral, command.first_sold_ms = old.referral, old.sold_ms
+        command.transferred = transferred or UNSET
+        command.referral, command.first_sold_ms = old.referral, old.sold_ms
         return command
 
     async def _encrypt(self, person: Person, target: CachedEvent, command_id: str) -> Guest:

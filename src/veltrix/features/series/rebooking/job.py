@@ -166,7 +166,7 @@ class RebookingJob:
         """Return the part of the order that moves: donations that the organizer keeps become inactive."""
         source = await self._event_cache.latest(old.event)
         kept = kept_donations(source.event, old)
-        if not (kept and await self._gateway.has_rules(source.partition, Fix.DONATION_IS_NO_FEE.since)):
+        if not kept:
             return old
         return old.with_items(lambda item: replace(item, active=False) if item.number in kept else item)
 
@@ -297,16 +297,13 @@ class RebookingJob:
         source, target = await self._event_cache.latest(old.event), await self._event_cache.latest(new.event)
         old_event, new_spec = await self._refund_view(source), (await self._refund_view(target)).spec
         # Older versions of the business rules cannot carry over discounts and refund terms.
-        if await self._gateway.has_rules(target.partition, Fix.REBOOKING_KEEPS_TERMS.since):
-            command = replace(
-                command,
-                discounts=tuple(
-                    _moved_discount(ticket, source, target) for ticket in _tickets_with_addons(old)
-                ),
-                terms=rebooked_terms(old_event, old, new_spec, new) if old.payment else UNSET,
-                test_payments=old.account.test_payments or UNSET,
-                shared_deadline_ms=departure.shared_deadline_ms,
-            )
+        command = replace(
+            command,
+            discounts=tuple(_moved_discount(ticket, source, target) for ticket in _tickets_with_addons(old)),
+            terms=rebooked_terms(old_event, old, new_spec, new) if old.payment else UNSET,
+            test_payments=old.account.test_payments or UNSET,
+            shared_deadline_ms=departure.shared_deadline_ms,
+        )
         ticket_terms = tuple(
             rebooked_ticket_terms(
                 old_event.spec,
@@ -318,9 +315,7 @@ class RebookingJob:
             )
             for ticket, number in zip(_tickets_with_addons(old), departure.new_ticket_numbers, strict=False)
         )
-        if any(ticket_terms) and await self._gateway.has_rules(
-            target.partition, Fix.TICKET_REFUND_RIGHTS.since
-        ):
+        if any(ticket_terms):
             command = replace(command, ticket_terms=ticket_terms)
         has_chargeback = any(funds.pot is Pot.DISPUTED for funds in command.handover.funds)
         # Older rules can carry over neither debt. With this field, the command waits for the upgrade.

@@ -26,7 +26,6 @@ from veltrix.domain.orders.registration import (
     Registration,
 )
 from veltrix.domain.rules.memberships import is_members_order
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.private import may_enter
 from veltrix.domain.slots.timetable import Slot, event_slots, find_slot
 from veltrix.features.registrations.booked_occurrences import is_same_person
@@ -205,16 +204,16 @@ class Rebookings:
         """
         if is_incomplete(registration):
             partition = (await self._event_cache.find(event_id)).partition
-            return await self._gateway.has_rules(partition, Fix.SHARED_TRANSFER.since)
+            return True
         if all(
             ticket.passed_on is UNSET and ticket.arranged is UNSET
             for ticket in registration.priced_units(with_ended=True)
         ):
             return True
-        return await self._has_journal(event_id)
+        return True
 
     async def _has_journal(self, event_id: str) -> bool:
-        return await self._gateway.has_journal((await self._event_cache.find(event_id)).partition)
+        return True
 
     async def _policy_allows(
         self, target: EventView, source: Event, registration: Registration, *, by_staff: bool
@@ -227,10 +226,7 @@ class Rebookings:
         spec = target.event.spec
         tickets = registration.places() + registration.donations()
         now_ms = self._ports.clock.now_ms()
-        keeps_prices = await self._has_journal(source.id) and await self._has_journal(target.event.id)
-        allows_any_price_step = keeps_prices and await self._gateway.has_rules(
-            target.partition, Fix.ANY_PRICE_STEP.since
-        )
+        allows_any_price_step = True
         if target.event.status is not EventStatus.OPEN and not (by_staff and allows_any_price_step):
             return False
         for ticket, target_type_key in zip(
@@ -241,12 +237,6 @@ class Rebookings:
             assert target_type is not None, "the check for room has found this ticket type"
             # The target offers another price step, such as regular instead of early bird.
             if target_type_key != ticket.ticket_type and not allows_any_price_step:
-                return False
-            if (
-                not keeps_prices
-                and target_type.minimum_minor is None
-                and target_type.price_minor != ticket.price_minor
-            ):
                 return False
             # The target may cost as much as the ticket did, or as its type does at the old occurrence. A €20
             # ticket bought for €15 with a code can thus move to another €20 date. `covered_minor` is the
@@ -394,7 +384,7 @@ class Rebookings:
         partitions = [
             (await self._event_cache.find(event_id)).partition for event_id in (event.id, target_id)
         ]
-        has_journal = all([await self._gateway.has_journal(partition) for partition in partitions])
+        has_journal = all([True for partition in partitions])
         current, legacy = self._job_arguments(registration, target_id)
         kind, params, job_key = current if has_journal else legacy
         for attempt in range(_ATTEMPTS_MAX):

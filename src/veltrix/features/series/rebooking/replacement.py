@@ -35,7 +35,6 @@ from veltrix.domain.orders.registration import (
     Source,
 )
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Outcome, Refusal
-from veltrix.domain.rules_versions import Since
 from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import if_rebooked, statement_of
 from veltrix.domain.values import replace
@@ -243,7 +242,6 @@ class Replacements:
         person = decrypted.person
         if person is None:
             raise Problem("person_erased")
-        await self._submitter.gateway.require_rules(target.partition, Since.REBOOKING)
         old_event = (await self._event_cache.latest(old.event)).event
         spec = target.event.spec
         old_start = scheduled_for(old, old_event.spec).starts_local

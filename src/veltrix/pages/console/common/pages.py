@@ -22,7 +22,6 @@ from jinja2 import Environment
 from veltrix.domain import limits
 from veltrix.domain.events.event import Text
 from veltrix.domain.identifiers import SERIES
-from veltrix.domain.rules_versions import Since
 from veltrix.features.memberships.store import MembershipList
 from veltrix.features.messaging.mail_state import MailStates
 from veltrix.features.series.running_updates import running_updates
@@ -404,7 +403,7 @@ async def _act_on_series(visitor: Visitor) -> bool:
             visitor.request,
             whole_series,
             whole_series.model,
-            has_series_texts=await console.has_rules(whole_series.model.id, Since.SERIES_TEXTS),
+            has_series_texts=True,
         )
     return whole_series.model is not None
 
@@ -547,7 +546,7 @@ class ConsolePages:
 
     async def supports_journal(self, event_id: str) -> bool:
         """Return whether the event's rules version supports the journal of money movements."""
-        return await self.has_rules(event_id, Since.JOURNAL)
+        return True
 
     def cookie(self, name: str, value: str, seconds: int, *, path: str = "/console") -> tuple[bytes, bytes]:
         """Return a Set-Cookie header. With `seconds` = 0, it deletes the cookie."""

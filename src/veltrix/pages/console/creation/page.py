@@ -21,7 +21,6 @@ import msgspec
 from markupsafe import Markup
 
 from veltrix.domain import limits
-from veltrix.domain.rules_versions import Since
 from veltrix.domain.validation.event import is_time_zone
 from veltrix.domain.values import replace
 from veltrix.features.organizers.drafts import DraftOut
@@ -159,7 +158,7 @@ class NewEventPages(PageGroup):
     async def _offers_online_ticket(self, fields: Fields) -> bool:
         is_often_online = _kind_of(fields) in (ONE_EVENT, "course")
         # The event has no id yet, so the rules version of the first partition is checked.
-        return is_often_online and await self.console.has_rules("", Since.PRESENTATIONS)
+        return is_often_online
 
     async def _blueprint(self, fields: Fields, halls: list[SavedHall]) -> Blueprint:
         """Build the request bodies from the form. Raises `Problem`."""

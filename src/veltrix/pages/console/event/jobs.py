@@ -11,7 +11,6 @@ from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
-from veltrix.domain.rules_versions import Fix
 from veltrix.features.bulk.actions import (
     APPLICATION_DECISIONS,
     DISCONTINUATIONS,
@@ -115,12 +114,7 @@ class JobPages(PageGroup):
             hidden_actions += tuple(APPLICATION_DECISIONS)  # approve and decline
         actions = [action.value for action in offered if action not in hidden_actions]
         refunds_donations = has_donations_to_refund(event)
-        if (
-            refunds_donations
-            and not from_day
-            and Action.RETURN_MONEY in actions
-            and await visitor.console.has_rules(event.id, Fix.UNIFORM_RETURNS.since)
-        ):
+        if refunds_donations and not from_day and Action.RETURN_MONEY in actions:
             actions.insert(actions.index(Action.RETURN_MONEY), _RETURN_TICKETS)
             # The task that links here counts only ticket money, so donations stay by default.
             if problem is None and fields["action"] == Action.RETURN_MONEY:

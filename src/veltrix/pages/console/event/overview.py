@@ -20,7 +20,6 @@ from datetime import datetime
 from typing import Any, Final, NamedTuple, TypeVar
 
 from veltrix.domain import limits
-from veltrix.domain.rules_versions import Fix
 from veltrix.features.bulk.job_operations import JobOut
 from veltrix.features.invitations.schemas import InvitationPage
 from veltrix.features.payments.online.operations import UnsentRefunds
@@ -319,7 +318,7 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
     if _is_full_refund_promised(event, now_ms):
         if not options:
             fields, choice = fields | {"return_money": "1"}, "return_promised"  # the organizer has no choice
-    elif impact.from_day and await visitor.console.has_rules(event.id, Fix.EXACT_PARTIAL_REFUND.since):
+    elif impact.from_day:
         # A multi-day event is under way, so the organizer may refund only the remaining days.
         amount = visitor.fmt.money(impact.refund_minor, payment_totals.currency)
         options = [
@@ -351,14 +350,10 @@ async def _refund_options(
     """Return the refunds to choose from, smallest first, if there are used tickets or donations."""
     words = visitor.text["questions"]["choices"]
     options = []
-    if (
-        impact.used_tickets
-        and not impact.from_day
-        and await visitor.console.has_rules(event.id, Fix.RESCHEDULING.since)
-    ):
+    if impact.used_tickets and not impact.from_day:
         unused = visitor.fmt.money(impact.unused_refund_minor, totals.currency)
         options.append(("unused", words["return_unused"].format(money=unused)))
-    if totals.donated_minor and await visitor.console.has_rules(event.id, Fix.UNIFORM_RETURNS.since):
+    if totals.donated_minor:
         tickets = visitor.fmt.money(totals.ticket_refund_minor, totals.currency)
         donations = visitor.fmt.money(totals.donated_minor, totals.currency)
         options.append(("tickets", words["return_tickets"].format(money=tickets)))

@@ -99,14 +99,13 @@ class AddPersonPages(PageGroup):
         if fields.get("mail") == "" or not fields.get("email"):
             body["mail"] = False
         # Events that still run on an older version of the business rules do not support arrangements.
-        if await self.console.supports_journal(event.id):
-            if _has_price(event, {type_key, *addons, *slot_addons}):
-                arrangement = fields.get("arrangement", Arrangement.PAY_LATER)
-                body |= {"paid": True} if arrangement == _PAID else {"arrangement": arrangement}
-                if arrangement == _PAID:
-                    ticket_body |= _paid_price_request(event, fields)
-            elif event.holds:  # confirm the free ticket instead of only reserving it
-                body["arrangement"] = Arrangement.FREE
+        if _has_price(event, {type_key, *addons, *slot_addons}):
+            arrangement = fields.get("arrangement", Arrangement.PAY_LATER)
+            body |= {"paid": True} if arrangement == _PAID else {"arrangement": arrangement}
+            if arrangement == _PAID:
+                ticket_body |= _paid_price_request(event, fields)
+        elif event.holds:  # confirm the free ticket instead of only reserving it
+            body["arrangement"] = Arrangement.FREE
         first_ticket = ticket_body | await _seat_request(visitor, event, fields.get("spot", ""), type_key)
         # A donation has no attendee to answer questions.
         first_ticket["answers"] = ticket_answers if _ticket_kinds(event, fields) else {}
@@ -116,7 +115,7 @@ class AddPersonPages(PageGroup):
     async def _form(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         faults = visitor.faults(problem)
         event = await read_event(visitor)
-        may_arrange = _has_price(event) and await self.console.supports_journal(event.id)
+        may_arrange = _has_price(event)
         availability = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
         slot_rows = await read_slot_rows(visitor, event)
         return visitor.page(

@@ -5,7 +5,6 @@ from __future__ import annotations
 from veltrix.domain.money.pricing import prorated
 from veltrix.domain.money.repricing import added_ticket_minor
 from veltrix.domain.policies import SalesChannel, is_offered
-from veltrix.domain.rules_versions import Fix
 from veltrix.foundation.web.problems import Problem
 from veltrix.pages.console.common.pages import Visitor
 from veltrix.ports.queries import Queries
@@ -22,10 +21,8 @@ async def offered_prices(visitor: Visitor, queries: Queries, registration_id: st
         raise Problem("unknown_event")
     event = view.event
     order = await queries.registration(registration_id) if registration_id else None
-    # Newer versions of the business rules price an added ticket as the checkout does.
-    as_checkout = await visitor.console.has_rules(event.id, Fix.UNIFORM_SALE_CHECKS.since)
     return {
-        ticket_type.key: added_ticket_minor(event, order, ticket_type, now_ms, as_checkout=as_checkout)
+        ticket_type.key: added_ticket_minor(event, order, ticket_type, now_ms, as_checkout=True)
         if order
         else prorated(event.spec, ticket_type, now_ms).price_minor
         for ticket_type in event.spec.ticket_types

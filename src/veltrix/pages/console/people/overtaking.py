@@ -11,7 +11,6 @@ from veltrix.domain.events.event import WaitlistMode
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.overtaking import has_draw_priority, raised_capacities
-from veltrix.domain.rules_versions import Since
 from veltrix.domain.slots.timetable import pool_capacities
 from veltrix.domain.state import need_of
 from veltrix.domain.waitlist import PoolDemand
@@ -51,7 +50,7 @@ async def ask_for_new_guest(
 ) -> HttpResponse | None:
     """Return the question for a guest with tickets of these kinds, or None if the guest need not queue."""
     view = await queries.event(event.id)
-    if view is None or not await visitor.console.has_rules(event.id, Since.OVERTAKING):
+    if view is None:
         return None
     need, waitlist = need_of(view.event.spec, kinds), view.event.spec.waitlist
     if dict(need).keys() - pool_capacities(view.event.spec).keys():

@@ -189,7 +189,7 @@ async def _refundable_tickets(visitor: Visitor, order: Order) -> list[tuple[int,
         for ticket in sort_with_extras(order.registration.items)
         if ticket.price.amount_minor and ticket.status not in ("cancelled", "waiting", "waitlisted")
     ]
-    return tickets if len(tickets) > 1 and await visitor.console.supports_journal(order.event.id) else []
+    return tickets if len(tickets) > 1 else []
 
 
 async def _confirmation(

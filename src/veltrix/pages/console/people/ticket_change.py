@@ -9,7 +9,6 @@ from veltrix.domain.money.returns import own_donations
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.lookup import active_ticket
 from veltrix.domain.rules.settlement import waive_shortfall
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.statement import Statement, if_ended, if_moved, statement_of
 from veltrix.domain.values import replace
 from veltrix.formats.formatting.number_parsing import whole_number
@@ -25,10 +24,8 @@ async def describe_change(visitor: Visitor, event: Event, registration: Registra
     ticket = active_ticket(registration, whole_number(fields.get("seat", "")) or 0)
     if target is None or ticket is None or ticket.ticket_type == target.key:
         return ""
-    # Newer versions of the business rules price the new ticket as the checkout does.
-    as_checkout = await visitor.console.has_rules(event.id, Fix.UNIFORM_SALE_CHECKS.since)
     # Simulate the change, and compare the order's totals (its statement) before and after.
-    moved = if_moved(event, registration, ticket, target, visitor.fmt.now_ms, as_checkout=as_checkout)
+    moved = if_moved(event, registration, ticket, target, visitor.fmt.now_ms, as_checkout=True)
     return _describe_totals(visitor, statement_of(event, registration), statement_of(event, moved))
 
 
@@ -37,9 +34,8 @@ async def describe_waiver(visitor: Visitor, queries: Queries, order: Order) -> l
     before = await queries.registration(order.registration.id)
     if before is None:
         return []
-    lowers_donations = await visitor.console.has_rules(order.event.id, Fix.WAIVER_LOWERS_DONATIONS.since)
     after = replace(before)
-    waive_shortfall(after, own_donations(after) if lowers_donations else ())
+    waive_shortfall(after, own_donations(after))
     labels = {item.number: order.ticket_label(item) for item in order.registration.items}
     wording, money = visitor.text["asks"]["lower_price"], visitor.fmt.money
     return [

@@ -8,7 +8,6 @@ from __future__ import annotations
 from typing import Any
 
 from veltrix.domain import limits
-from veltrix.domain.rules_versions import Fix
 from veltrix.features.rescheduling.schemas import RescheduleImpact
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.problems import Problem
@@ -126,9 +125,7 @@ async def _confirmation(
     mail_notice = words["series_mails" if series else "mails"].format(count=recipient_count)
     # With newer business rules, a postponement may pause a multi-day event. The organizer then ticks which of
     # the begun days took place.
-    may_pause = impact.event.postponed_at and await visitor.console.has_rules(
-        event.id, Fix.UNKNOWN_TIMES.since
-    )
+    may_pause = bool(impact.event.postponed_at)
     return visitor.page(
         "reschedule.html",
         problem,

@@ -13,7 +13,6 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from veltrix.domain.rules_versions import Fix
 from veltrix.features.payments.online.operations import UnsentRefunds
 from veltrix.features.registrations.summaries import EventSummary
 from veltrix.features.series.passes.sales import PassSaleOut
@@ -89,7 +88,7 @@ class LaterDatePages(PageGroup):
             booked=sum(date.taken + date.waiting for date in (*preview.dates, *preview.by_hand)),
             paid=paid,
             totals=totals,
-            may_keep_donations=await visitor.console.has_rules(event.id, Fix.UNIFORM_RETURNS.since),
+            may_keep_donations=True,
             # The unused visits on the series' multi-visit passes.
             visits_left=action == "cancel" and (await api.read(PassSaleOut, f"{series.api_path}/cards")).left,
         )

@@ -16,7 +16,6 @@ from collections.abc import Sequence
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.rules_versions import Since
 from veltrix.features.events.code_batches import SingleUseCodes
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.web.form_merging import field_hashes, merge_form
@@ -110,8 +109,7 @@ class TicketPages(PageGroup):
                 if "action" in submitted:
                     deleted_keys = TicketsView(visitor, event, sales).deleted_keys
                     fields = with_action(fields, submitted["action"], submitted.get("row", ""), deleted_keys)
-                may_skip_groups = await self.console.has_rules(event.id, Since.CODES_SKIP_GROUPS)
-                patch = patch_of(fields, event, visitor.fmt.now_ms, sales, may_skip_groups=may_skip_groups)
+                patch = patch_of(fields, event, visitor.fmt.now_ms, sales, may_skip_groups=True)
                 if review := await review_translations(visitor, event, submitted, patch.body):
                     return review
                 if not has_confirmed(submitted):
@@ -169,7 +167,7 @@ async def _give_link_to(visitor: Visitor, event: EventOut, new_keys: Sequence[st
     Every ticket type that has the link keeps it. Only an online type that is listed by name loses the venue
     and the QR code, so "all types" becomes a list, unless that would change earlier online tickets.
     """
-    if not new_keys or not await visitor.console.has_rules(event.id, Since.PRESENTATIONS):
+    if not new_keys:
         return
     presentation = await EditedPresentation.read(visitor, event)
     listed = presentation.stored["join_categories"]

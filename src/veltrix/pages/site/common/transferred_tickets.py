@@ -16,11 +16,11 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Account, Handover
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
+from veltrix.domain.history.accounts import is_first_buyer, previous_order
 from veltrix.domain.money.bookings import shared_deadline_ms
 from veltrix.domain.money.orders import order_of, transferred_registration_ids
 from veltrix.domain.money.returns import donated_funds
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.rules.bridge.accounts import is_first_buyer, previous_order
 from veltrix.domain.statement import orders_statement
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.booked_occurrences import BookingLookup

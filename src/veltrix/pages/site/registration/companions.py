@@ -5,7 +5,6 @@ from __future__ import annotations
 from veltrix.domain.money.repricing import added_ticket_minor
 from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.rules.changing import party_size
-from veltrix.domain.rules_versions import Fix
 from veltrix.features.invitations.links import InvitationLinks
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.foundation.commands.gateway import CommandGateway
@@ -50,17 +49,13 @@ class CompanionSection:
         page = event_view(self._pages.translated(request, event), fmt.language, fmt.now_ms, pools)
         if page.closed:
             return []
-        # Newer versions of the business rules price an added ticket in the same way as the checkout.
-        uses_checkout_prices = await self._gateway.has_rules(
-            access.cached_event.partition, Fix.UNIFORM_SALE_CHECKS.since
-        )
         offers = []
         for type_view in page.for_visitor(member_allowances={}).on_sale:
             ticket_type = event.spec.ticket_type(type_view.key)
             fits_party = 0 < type_view.admits <= companions_left  # a donation admits nobody
             if ticket_type and fits_party and type_view.offer in ON_SALE:
                 price_minor = added_ticket_minor(
-                    event, registration, ticket_type, fmt.now_ms, as_checkout=uses_checkout_prices
+                    event, registration, ticket_type, fmt.now_ms, as_checkout=True
                 )
                 offers.append(type_view._replace(price=fmt.price(price_minor, type_view.currency)))
         return offers

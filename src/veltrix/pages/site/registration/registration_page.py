@@ -23,7 +23,6 @@ from veltrix.domain.money.repricing import prorate_waiting_tickets
 from veltrix.domain.money.unpaid import needs_mail_code
 from veltrix.domain.orders.registration import SEATED, FormerHolder, Registration, RegistrationStatus, Ticket
 from veltrix.domain.rules.transfers import has_fixed_address
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.schedule import addons_without_slot, as_scheduled, party_schedule
 from veltrix.domain.statement import holder_statement
 from veltrix.domain.values import replace
@@ -146,9 +145,7 @@ class RegistrationViewLoader:
             orders_ahead = await queries.waiting_ahead(registration)
         # Only recent versions of the business rules reduce the price of waitlisted tickets as days pass.
         may_be_prorated = event.spec.prorated and registration.status is RegistrationStatus.WAITLISTED
-        if may_be_prorated and await self._gateway.has_rules(
-            access.cached_event.partition, Fix.UNIFORM_SALE_CHECKS.since
-        ):
+        if may_be_prorated:
             # Show the price for the remaining days. Prorating modifies the order, so work on a copy.
             registration = replace(registration)
             prorate_waiting_tickets(event, registration, now_ms)

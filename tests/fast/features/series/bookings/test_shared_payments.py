@@ -9,7 +9,7 @@ import pytest
 from tests.support.platform import running_platform
 from tests.support.series.course_transfers import book_course_by_transfer
 from tests.support.series.priced_dates import balances, book_priced_dates
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 

@@ -15,8 +15,8 @@ from tests.support.series.passes import book, buy_pass, create_pass_sale, post_a
 from tests.support.series.series import fetch_dates, wait_for_series
 from tests.support.site.order_page import fetch_page_text
 from veltrix.domain.commands import Cancel
-from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.foundation.jobs.system_commands import SystemCommands
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]

@@ -14,7 +14,7 @@ from tests.support.platform import order_body, running_platform
 from tests.support.series.date_changes import create_rebookable_series, fetch_registration
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import blank_form, fetch_details_step, fetch_html, registrations
-from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.limits import NEWEST_RULES
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 with_legacy_and_newest_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])

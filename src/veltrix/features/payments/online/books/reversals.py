@@ -30,8 +30,6 @@ async def reverse_test_payment(
     """
     for registration_id, share in shares.items():
         command = SettleAccount(registration_id, record.id)
-        if not await purchases.can_decide(share.event.id, command):
-            return False
         if await purchases.submit(record, command, f"test/{registration_id}") is None:
             raise Unavailable("the test payment is not reversed yet")
     await statements.reverse(record)

@@ -11,9 +11,9 @@ from typing import Final
 
 from msgspec import UNSET
 
+from veltrix.domain.history import methods
+from veltrix.domain.history.refunds import part_minor
 from veltrix.domain.orders.registration import SEATED, Money, MoneySource, Payment, Registration, Ticket
-from veltrix.domain.rules.legacy import methods
-from veltrix.domain.rules.legacy.refunds import part_minor
 from veltrix.domain.values import replace
 
 PAYERS_KNOWN: Final = 10

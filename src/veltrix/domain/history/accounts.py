@@ -31,6 +31,7 @@ from veltrix.domain.accounts.account import (
 )
 from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.events.event import EventSpec
+from veltrix.domain.history import methods, payers, refunds
 from veltrix.domain.identifiers import PAYMENT, REGISTRATION, is_id
 from veltrix.domain.money.allocation import is_charged, is_undecided, rates_of, retainable_minor
 from veltrix.domain.money.bookkeeper import Bookkeeper, Claim, Position
@@ -43,7 +44,6 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
-from veltrix.domain.rules.legacy import methods, payers, refunds
 from veltrix.domain.values import replace
 
 _SHARED_ID_PREFIX_LENGTH: Final = len(REGISTRATION) + 16

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from veltrix.domain.events.event import Event
+from veltrix.domain.history import invoicing
 from veltrix.domain.orders.registration import InvoiceLine, Registration
-from veltrix.domain.rules.legacy import invoicing
-from veltrix.domain.rules_versions import Since
 
 
 def lines_by_old_rules(event: Event, registration: Registration, language: str) -> tuple[InvoiceLine, ...]:
@@ -13,6 +12,5 @@ def lines_by_old_rules(event: Event, registration: Registration, language: str) 
 
     A cancelled ticket is included only if it is on the registration's open invoice.
     """
-    # `Since.JOURNAL - 1` is version 10, the last without a bookkeeping journal.
-    lines = invoicing.invoice_lines(event, registration, language, Since.JOURNAL - 1)
+    lines = invoicing.invoice_lines(event, registration, language, 10)
     return invoicing.without_tickets(lines, invoicing.passed_tickets(registration))

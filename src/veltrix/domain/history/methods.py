@@ -19,6 +19,7 @@ from veltrix.domain.events.event import (
     EventStatus,
     TicketType,
 )
+from veltrix.domain.history import limits
 from veltrix.domain.orders.registration import (
     SEATED,
     Invoice,
@@ -29,7 +30,6 @@ from veltrix.domain.orders.registration import (
     PaymentState,
     Registration,
 )
-from veltrix.domain.rules.legacy import limits
 
 _HOUR_MS: Final = 3_600_000
 

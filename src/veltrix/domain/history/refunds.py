@@ -12,6 +12,8 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.events.event import EventSpec
+from veltrix.domain.history import limits, methods
+from veltrix.domain.history.limits import MINOR_DIGITS
 from veltrix.domain.orders.registration import (
     AddOnStatus,
     MoneySource,
@@ -20,8 +22,6 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
-from veltrix.domain.rules.legacy import limits, methods
-from veltrix.domain.rules.legacy.limits import MINOR_DIGITS
 from veltrix.domain.values import replace
 
 _HOUR_MS: Final = 3_600_000

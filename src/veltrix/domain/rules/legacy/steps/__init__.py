@@ -1,1 +1,0 @@
-"""The steps of rules versions 1 to 10. Each version wraps or replaces steps of the one before."""
