@@ -20,6 +20,7 @@ from zoneinfo import ZoneInfo
 import httpx
 
 from tests.support.clock import is_virtual_time, wall_clock, within
+from tests.support.released.snapshots import load_snapshot, read_snapshot
 from tests.support.storage import serializing
 from veltrix.adapters.memory import (
     MemoryAccess,
@@ -234,6 +235,7 @@ class Platform:
         self.public = self.client()
         self.organizer = self.public
         self.key = ""
+        self.recorded: dict[str, Any] = {}
 
     def client(self, key: str = "", **headers: str) -> httpx.AsyncClient:
         """Return an HTTP client, authenticated if `key` is given."""
@@ -340,13 +342,16 @@ class Platform:
 
 @asynccontextmanager
 async def running_platform(
-    settings: Settings = FAST_SETTINGS, *, deciding: bool = True, **changes: Any
+    settings: Settings = FAST_SETTINGS, *, deciding: bool = True, snapshot: str = "", **changes: Any
 ) -> AsyncIterator[Platform]:
     """Run a platform whose `organizer` client has an admin API key.
 
-    With `deciding=False`, commands stay pending until the test calls `start_processing`.
+    With `deciding=False`, commands stay pending until the test calls `start_processing`. With the name of a
+    `snapshot`, the platform starts on an earlier release's data, whose ids are in `platform.recorded`.
     """
     platform = Platform(settings, **changes)
+    if snapshot:
+        await load_snapshot(platform, read_snapshot(snapshot))
     if deciding:
         await platform.start_processing()
     await platform.service.start()

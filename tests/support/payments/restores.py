@@ -21,6 +21,7 @@ from tests.support.money_stories.snapshot import Books
 from tests.support.payments.refunds import cancel_as_attendee
 from tests.support.payments.shop import ONLINE_PAYMENT, create_held_order, start_online_payment
 from tests.support.platform import Platform, fast_settings, new_idempotency_key
+from tests.support.released.snapshots import load_snapshot, read_snapshot
 from tests.support.storage import serializing
 from veltrix.adapters.memory import MemoryCoordinator, MemoryFeed, MemoryLog, MemoryMembers
 from veltrix.adapters.payment_providers.mollie import Mollie
@@ -75,7 +76,7 @@ class RestoredShop:
     Set `reachable` to False to simulate a provider outage.
     """
 
-    def __init__(self, provider, rules_version):
+    def __init__(self, provider, rules_version, seed=1):
         self.clock = VirtualClock(asyncio.get_running_loop())
         double, adapter, self.secret = _PROVIDERS[provider]
         self.double = double(listening=False, now_s=self.clock.now_s)
@@ -84,9 +85,10 @@ class RestoredShop:
         self._adapter = adapter(self.double.url)
         self._adapter._http._transport.send = self._send_to_provider
         self._rules_version = rules_version
-        self._entropy = SeededEntropy(1)
+        self._entropy = SeededEntropy(seed)
         self.reachable = True
         self.event = ""
+        self.recorded = {}
         self._members = MemoryMembers()
         self.platform = self._new_platform()
 
@@ -321,6 +323,20 @@ async def restorable_shop(provider="stripe", rules_version=NEWEST_RULES, **event
     try:
         await shop.save_account()
         shop.event = await shop.platform.open_event(**EVENT | event)
+        yield shop
+    finally:
+        await shop.stop()
+
+
+@asynccontextmanager
+async def recorded_shop(snapshot, provider="stripe"):
+    """Run a shop on a snapshot, whose ids are in `shop.recorded`."""
+    shop = RestoredShop(provider, NEWEST_RULES, seed=2)  # the first seed would repeat the recorded ids
+    await load_snapshot(shop.platform, read_snapshot(snapshot), shop.double)
+    shop.recorded = shop.platform.recorded
+    shop.event = shop.recorded["event"]
+    await shop.start()
+    try:
         yield shop
     finally:
         await shop.stop()

@@ -6,13 +6,11 @@ from tests.support.invoices.electronic import EN_16931, rule_set, values, xml_do
 from tests.support.invoices.lost_addresses import (
     COMPANY,
     approve,
-    destroy_address,
     postponed_with_application,
 )
-from tests.support.invoices.lost_vat import LOSING_RULES, update
 from tests.support.platform import new_idempotency_key, running_platform
 from tests.support.released.contents import content_of
-from tests.support.rescheduling import move_clock_to_utc, settle
+from tests.support.rescheduling import EventClient, move_clock_to_utc, settle
 
 
 async def invoices_of(platform, order):
@@ -68,12 +66,10 @@ async def test_invoice_and_printed_documents_do_not_announce_the_old_date():
 
 @pytest.mark.extended
 async def test_electronic_invoices_name_the_postponed_date_and_issued_ones_never_change():
-    async with running_platform(rules_version=15) as platform:
+    """Rules 15 invoiced an order of a postponed event. The snapshot has that invoice's XML."""
+    async with running_platform(snapshot="invoices/postponed-invoice") as platform:
         await platform.wait_for_rules_adoption()
-        _, order = await postponed_with_application(platform)
-        await approve(platform, order)
-        (issued,) = await xml_documents(platform, order["id"])
-        await platform.adopt_newest_rules()
+        order, issued = platform.recorded["order"], platform.recorded["xml"].encode()
         await request_invoice(platform, order, name="Other Ltd")
         unchanged, credit_note, invoice = await xml_documents(platform, order["id"])
     assert unchanged == issued and not values(issued, "OccurrenceDateTime")
@@ -85,13 +81,12 @@ async def test_electronic_invoices_name_the_postponed_date_and_issued_ones_never
             assert failed_rules(xml) == []
 
 
-@pytest.mark.parametrize("is_lost", [True, False])
-async def test_after_the_update_an_invoice_waits_for_its_destroyed_address(is_lost):
-    async with running_platform(rules_version=LOSING_RULES) as platform:
-        _, order = await postponed_with_application(platform)
-        if is_lost:
-            await destroy_address(platform, order)
-        await update(platform)
+@pytest.mark.parametrize(("address", "is_lost"), [("destroyed", True), ("kept", False)])
+async def test_after_the_update_an_invoice_waits_for_its_destroyed_address(address, is_lost):
+    """Under rules 14, an application for a postponed event asked for an invoice."""
+    async with running_platform(snapshot=f"invoices/{address}-address") as platform:
+        await settle()
+        order = platform.recorded["order"]
         await approve(platform, order)
         page = f"/r/{order['link']}"
         assert ("billing address again" in (await platform.public.get(page)).text) == is_lost
@@ -103,11 +98,9 @@ async def test_after_the_update_an_invoice_waits_for_its_destroyed_address(is_lo
 
 
 async def test_update_asks_for_no_address_that_expired_after_the_new_date():
-    async with running_platform(rules_version=LOSING_RULES) as platform:
-        event, order = await postponed_with_application(platform)
-        await event.call("POST", "/reschedule", starts_at="2031-11-01T19:00")
-        await pass_time_until("2032-07-01")
+    """Under rules 14, an application's invoice address expired six months after the event's new date."""
+    async with running_platform(snapshot="invoices/expired-address") as platform:
+        await settle()
+        event, order = EventClient(platform, platform.recorded["event"]), platform.recorded["order"]
         assert "requested_buyer" not in await invoices_of(platform, order)
-        before = await event.read(order)
-        await update(platform)
-        assert await event.read(order) == before
+        assert await event.read(order) == platform.recorded["view"]

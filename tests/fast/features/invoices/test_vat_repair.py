@@ -1,40 +1,43 @@
 """Tests the repair of the VAT that release 1.1.0 lost at each restart."""
 
 import asyncio
-from itertools import pairwise
-from random import Random
+import json
+from contextlib import asynccontextmanager
 from unittest.mock import AsyncMock
 
 import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.invoices.business import (
-    ADDRESS,
-    SELLER,
-    TAXED_EVENT,
-    invoicing_platform,
     post_payment,
-    register_buyer,
     request_invoice,
 )
-from tests.support.invoices.lost_vat import (
-    LOSING_RULES,
-    SETTLED_S,
-    change_vat,
-    damaged_event,
-    restart,
-    update,
-)
 from tests.support.outages import in_simulated_time
-from tests.support.payments.restores import restorable_shop
-from tests.support.platform import new_idempotency_key, notices_of, order_body, running_platform
-from tests.support.series.priced_dates import TIMES
-from tests.support.series.series import create_weekly_series, fetch_dates
-from veltrix.domain.rules_versions import Since
+from tests.support.payments.restores import recorded_shop
+from tests.support.platform import notices_of, running_platform
 from veltrix.features.invoices.vat_repair import VatRepair
 from veltrix.ops.audit import audit
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.queries import Filter
+
+LOST_VAT = "vat/lost"
+"""Ada and Bo ordered for €119 at 19%, and Ada was invoiced. The rate then became 7% for new sales only. After
+a restart, Bo was invoiced at 7%."""
+SETTLED_S = 5
+
+
+async def repair(platform):
+    """Start deciding, and wait for the repair that follows the adoption of the rules."""
+    await platform.start_processing()
+    await platform.wait_for_rules_adoption()
+    await asyncio.sleep(SETTLED_S)
+
+
+@asynccontextmanager
+async def repaired_platform(snapshot, **changes):
+    async with running_platform(snapshot=snapshot, deciding=False, **changes) as platform:
+        await repair(platform)
+        yield platform
 
 
 async def orders(platform, event):
@@ -68,13 +71,11 @@ async def assert_audit_passes(platform):
 
 
 async def test_the_repair_names_its_amounts_and_leaves_the_invoices_to_the_organizer():
-    async with running_console(rules_version=LOSING_RULES) as (platform, _, sign_in):
-        event, ada, _ = await damaged_event(platform)
-        await asyncio.sleep(60)
-        assert await vat_tasks(platform) == {}
+    async with running_console(snapshot=LOST_VAT, deciding=False) as (platform, _, sign_in):
+        event, ada = platform.recorded["event"], platform.recorded["ada"]
         notices = await notices_of(platform)
 
-        await update(platform)
+        await repair(platform)
         assert await notices_of(platform) == notices
         assert await reported_tax(platform, event) == [3800]
         tasks = await vat_tasks(platform)
@@ -92,41 +93,32 @@ async def test_the_repair_names_its_amounts_and_leaves_the_invoices_to_the_organ
 
 
 async def test_an_event_that_lost_nothing_gets_no_task():
-    async with invoicing_platform(rules_version=LOSING_RULES) as (platform, event):
-        await request_invoice(platform, (await register_buyer(platform, event))[0])
-        await change_vat(platform, event, 7, keep_sold_vat=True)
-        await update(platform)
+    """An order was invoiced at 19%, and the rate became 7% for new sales. No restart followed."""
+    async with repaired_platform("vat/intact-14") as platform:
+        event = platform.recorded["event"]
         assert (await vat_tasks(platform), await reported_tax(platform, event)) == ({}, [1900])
 
 
-@pytest.mark.parametrize(("rules", "scans"), [(LOSING_RULES, 1), (Since.STORED_VAT, 0)])
-async def test_only_an_update_from_the_losing_rules_scans_the_facts(monkeypatch, rules, scans):
-    repair = AsyncMock()
-    monkeypatch.setattr(VatRepair, "_repair", repair)
-    async with invoicing_platform(rules_version=rules) as (platform, _):
-        await update(platform)
-        assert repair.await_count == scans
+@pytest.mark.parametrize(("snapshot", "scans"), [("vat/intact-14", 1), ("vat/empty-15", 0)])
+async def test_only_an_update_from_the_losing_rules_scans_the_facts(monkeypatch, snapshot, scans):
+    """Each snapshot has one event. The first was left by rules 14, and the second by rules 15."""
+    scan = AsyncMock()
+    monkeypatch.setattr(VatRepair, "_repair", scan)
+    async with repaired_platform(snapshot):
+        assert scan.await_count == scans
 
 
 async def test_an_invoice_that_is_issued_again_on_its_own_leaves_the_task():
-    async with running_platform(rules_version=LOSING_RULES) as platform:
-        _, _, bo = await damaged_event(platform)
-        await update(platform)
+    async with repaired_platform(LOST_VAT) as platform:
         assert "wrong_invoices" in await vat_tasks(platform)
-        await request_invoice(platform, bo)
+        await request_invoice(platform, platform.recorded["bo"])
         assert "wrong_invoices" not in await vat_tasks(platform)
 
 
 async def test_the_invoices_of_a_correction_that_a_crash_has_lost_wait_for_the_organizer():
-    async with invoicing_platform(rules_version=LOSING_RULES) as (platform, event):
-        await restart(platform)
-        await request_invoice(platform, (await register_buyer(platform, event))[0])
-        await change_vat(platform, event, 7)
-        await restart(platform)
-        await platform.service.stop()
-        await platform.start_registration()
-        await asyncio.sleep(60)
-        await update(platform)
+    """An order was invoiced at 19%. The rate of all sales became 7%, and the processes restarted at once."""
+    async with repaired_platform("vat/lost-correction") as platform:
+        event = platform.recorded["event"]
         assert await invoiced_rates(platform, event) == [[1900]]
         assert "€11.21 less" in (await vat_tasks(platform))["wrong_invoices"]
         (await platform.organizer.post(f"/v1/events/{event}/reissue-invoices")).raise_for_status()
@@ -136,34 +128,25 @@ async def test_the_invoices_of_a_correction_that_a_crash_has_lost_wait_for_the_o
 
 @in_simulated_time
 async def test_a_closed_month_stays_and_the_open_month_gets_the_correction_of_a_past_event():
+    """An order at 19% for 20 March 2031 was paid after the loss, and booked at 7%. It is now April."""
+
     async def books(month):
         rates = (await shop.books(month)).job["taxes_together"]
         return {rate["tax_percent"]: rate["total_minor"] for rate in rates if rate["total_minor"]}
 
-    times = {"starts_at": "2031-03-20T18:00", "ends_at": "2031-03-20T20:00"}
-    async with restorable_shop(rules_version=LOSING_RULES, **TAXED_EVENT, **times) as shop:
-        platform = shop.platform
-        await restart(platform)
-        ada, _ = await register_buyer(platform, shop.event)
-        await change_vat(platform, shop.event, 7, keep_sold_vat=True)
-        await restart(platform)
-        await post_payment(platform, ada, 11900)
-        await shop.skip_days(45)
-        assert await books("2031-03") == {7: 11900}
-        rows = (await shop.get("/v1/journal"))["items"]
-
-        await update(platform)
+    async with recorded_shop("vat/closed-month") as shop:
+        rows = shop.recorded["journal"]
         assert (await shop.get(f"/v1/events/{shop.event}"))["status"] == "ended"
         assert (await books("2031-03"), await books("2031-04")) == ({7: 11900}, {7: -11900, 19: 11900})
         assert (await shop.get("/v1/journal"))["items"][: len(rows)] == rows
-        assert "€11.21 more in the books" in (await vat_tasks(platform))["repaired_vat"]
+        assert "€11.21 more in the books" in (await vat_tasks(shop.platform))["repaired_vat"]
 
 
 @pytest.mark.parametrize("command", [b"restore_vat", b"settle_account"])
 @pytest.mark.parametrize("disturbance", ["outage", "change"])
 async def test_a_disturbed_repair_finishes_with_the_same_amounts(command, disturbance):
-    async with running_platform(rules_version=LOSING_RULES) as platform:
-        event, _, bo = await damaged_event(platform)
+    async with running_platform(snapshot=LOST_VAT, deciding=False) as platform:
+        event, bo = platform.recorded["event"], platform.recorded["bo"]
         append = platform.log.append
 
         async def disturbed_append(partition, record):
@@ -176,7 +159,7 @@ async def test_a_disturbed_repair_finishes_with_the_same_amounts(command, distur
             return await append(partition, record)
 
         platform.log.append = disturbed_append
-        await update(platform)
+        await repair(platform)
         await asyncio.sleep(60)
         assert platform.log.append == append
         assert await charged_rates(platform, event) == [[((1900, 1),)]] * 2
@@ -184,120 +167,40 @@ async def test_a_disturbed_repair_finishes_with_the_same_amounts(command, distur
         await assert_audit_passes(platform)
 
 
-async def weekly_dates(platform):
-    """Return the path of a new series with tickets at 19%, and its dates."""
-    await asyncio.sleep(SETTLED_S)
-    await restart(platform)
-    series = await create_weekly_series(platform, event=await platform.open_event(**TIMES, **TAXED_EVENT))
-    return f"/v1/series/{series}", [date["event"] for date in await fetch_dates(platform, series)]
+@pytest.mark.parametrize(("snapshot", "tax_minor"), [("vat/series", 1900), ("vat/corrected-series", 779)])
+async def test_later_dates_and_passes_get_the_choice_that_their_series_has_lost(snapshot, tax_minor):
+    """A pass and a ticket for the last date were sold at 19%. The first date's rate became 7% for new sales.
 
-
-async def change_series(platform, path, event, percent=None, **options):
-    """Change the rate from a date on. Without a `percent`, apply that date's edits to the later ones."""
-    patch = {"categories": [TAXED_EVENT["categories"][0] | {"tax_percent": percent}]} | options
-    body = {"event": event} | ({"patch": patch} if percent else {})
-    (await platform.organizer.post(f"{path}/changes", json=body)).raise_for_status()
-    await asyncio.sleep(30)
-
-
-@pytest.mark.parametrize(("corrections", "tax_minor"), [((), 1900), ((10, 7), 779)])
-async def test_later_dates_and_passes_get_the_choice_that_their_series_has_lost(corrections, tax_minor):
-    async with running_platform(rules_version=LOSING_RULES, partitions=3) as platform:
-        path, dates = await weekly_dates(platform)
-        offer = {"visits": 2, "months": 12, "price": {"amount_minor": 11900}}
-        sale = (await platform.organizer.post(f"{path}/cards", json=offer)).json()
-        await platform.register(sale["event"], order_body("Bo", 1, sale["offers"][0]["category"]))
-        await register_buyer(platform, dates[-1])
-        await change_vat(platform, dates[0], 7, keep_sold_vat=True)
-        await platform.service.stop()
-        await platform.start_registration()
-        await change_series(platform, path, dates[0])
-        for percent in corrections:
-            await change_series(platform, path, dates[0], percent)
-        for event in (dates[-1], sale["event"]):
-            assert await charged_rates(platform, event) == [[((700, 1),)]]
-
-        await update(platform)
-        for event in (dates[-1], sale["event"]):
+    After a restart, that edit was applied to the later dates, and both sales were charged at 7%. In the
+    second snapshot, the organizer then set the rate of all sales to 10%, and to 7%.
+    """
+    async with repaired_platform(snapshot, partitions=3) as platform:
+        for event in (platform.recorded["last_date"], platform.recorded["pass_sale"]):
             assert await reported_tax(platform, event) == [tax_minor]
 
 
 async def test_a_ticket_gets_its_rate_back_after_several_changes_of_date():
-    async with running_platform(rules_version=LOSING_RULES, partitions=3) as platform:
-        path, dates = await weekly_dates(platform)
-        await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        await request_invoice(platform, (await register_buyer(platform, dates[0]))[0])
-        await change_series(platform, path, dates[1], 7, keep_sold_vat=True)
-        await restart(platform)
-        for source, target in pairwise(dates):
-            (order,) = await orders(platform, source)
-            response = await platform.organizer.post(
-                f"/v1/registrations/{order.id}/other-dates",
-                json={"event": target},
-                headers={"idempotency-key": new_idempotency_key()},
-            )
-            assert response.is_success, response.text
-            await asyncio.sleep(SETTLED_S)
-        assert await charged_rates(platform, dates[-1]) == [[((700, 1),)]]
+    """A ticket for a series' first date was invoiced at 19%, and the later dates got 7% for new sales.
 
-        await update(platform)
-        assert await charged_rates(platform, dates[-1]) == [[((1900, 1),)]]
+    After a restart, the ticket moved from each date to the next, and was charged at 7%.
+    """
+    async with repaired_platform("vat/changes-of-date", partitions=3) as platform:
+        assert await charged_rates(platform, platform.recorded["last_date"]) == [[((1900, 1),)]]
         assert "1 invoice should be €11.21 more" in (await vat_tasks(platform))["wrong_invoices"]
         await assert_audit_passes(platform)
 
 
-def random_patch(random):
-    food = {"title": "Food", "amount_minor": random.choice([2000, 3000]), "tax_percent": 7}
-    ticket_type = {
-        "key": "std",
-        "price": {"amount_minor": random.choice([10000, 12000])},
-        "tax_percent": random.choice([7, 16, 19]),
-        "tax_parts": random.choice([[], [food], [food]]),
-    }
-    return {"categories": [ticket_type], "keep_sold_vat": random.random() < 0.8}
-
-
-async def play_sale(platform, event, random, *, loses_vat):
-    """Sell, change orders and edit the event, while processes of both releases take turns."""
-    await register_buyer(platform, event, tickets=3)
-    for step in range(30):
-        order = random.choice([each for each in await orders(platform, event) if each.active_tickets()])
-        action = random.choice(["buy", "pay", "invoice", "transfer", "vat", "vat", "edit", "restart"])
-        if action == "buy":
-            await register_buyer(platform, event, f"Buyer{step}", tickets=3)
-        elif action == "pay":
-            await post_payment(platform, order.id, 100)
-        elif action == "invoice" and not order.account.buyers:
-            await request_invoice(platform, order.id, ADDRESS)
-        elif action == "transfer" and len(order.active_tickets()) > 1:
-            recipient = {"name": "Friend", "email": f"friend{step}@example.org"}
-            response = await platform.organizer.post(
-                f"/v1/registrations/{order.id}/transfer",
-                json={"contact": recipient, "seat": order.active_tickets()[-1].number},
-                headers={"idempotency-key": new_idempotency_key()},
-            )
-            assert response.is_success, response.text
-        elif action in ("vat", "edit"):
-            patch = random_patch(random) if action == "vat" else {"title": f"Title {step}"}
-            (await platform.organizer.patch(f"/v1/events/{event}", json=patch)).raise_for_status()
-            await asyncio.sleep(SETTLED_S)
-        elif action == "restart":
-            await restart(platform, stores_vat=random.random() < 0.4 or not loses_vat)
-    await asyncio.sleep(SETTLED_S)
-
-
 @pytest.mark.extended
-@pytest.mark.parametrize("seed", range(12))
-async def test_a_repaired_sale_has_the_vat_of_the_same_sale_under_the_newest_rules(seed):
-    options = {"pools": [{"key": "main", "capacity": 100}]}
-    async with invoicing_platform(SELLER, **options) as (platform, event):
-        await play_sale(platform, event, Random(seed), loses_vat=False)
-        expected = await charged_rates(platform, event), await reported_tax(platform, event)
-    async with invoicing_platform(SELLER, LOSING_RULES, **options) as (platform, event):
-        await play_sale(platform, event, Random(seed), loses_vat=True)
-        await assert_audit_passes(platform)
-        invoices = await invoiced_rates(platform, event)
-        await update(platform)
-        assert (await charged_rates(platform, event), await reported_tax(platform, event)) == expected
-        assert await invoiced_rates(platform, event) == invoices
+@pytest.mark.parametrize("number", range(12))
+async def test_a_repaired_sale_has_the_vat_of_the_same_sale_without_losses(number):
+    """Each snapshot has 30 random sales, payments, invoices, transfers, edits and restarts.
+
+    Half of the snapshots have lost VAT. The right values come from the same steps under rules 16.
+    """
+    async with repaired_platform(f"vat/random-sale-{number:02}") as platform:
+        recorded, event = platform.recorded, platform.recorded["event"]
+        rates = json.loads(json.dumps(await charged_rates(platform, event)))  # lists instead of tuples
+        assert rates == recorded["right_rates"]
+        assert await reported_tax(platform, event) == recorded["right_tax"]
+        assert await invoiced_rates(platform, event) == recorded["invoiced_rates"]
         await assert_audit_passes(platform)
