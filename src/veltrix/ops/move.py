@@ -39,6 +39,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.ops.audit import Row, Step
 from veltrix.ops.temporary_stores import audit_on_disk
 from veltrix.ports.errors import Mismatch
+from veltrix.ports.history import Seal, StoredDecision
 from veltrix.ports.ledger import MOVING_TOPIC_PREFIX, LedgerRows, PartitionHead
 from veltrix.ports.log import Log
 
@@ -383,6 +384,12 @@ class _CompletedLedgerView:
 
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
         return await self.ledger.facts(partition, after_seq, limit)
+
+    async def decisions(self, partition: int, from_offset: int, limit: int) -> list[StoredDecision]:
+        return await self.ledger.decisions(partition, from_offset, limit)
+
+    async def seals(self) -> dict[int, Seal]:
+        return await self.ledger.seals()
 
     async def quarantined(self, partition: int) -> dict[int, str]:
         """Offset and reason of every quarantined record."""

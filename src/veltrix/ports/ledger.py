@@ -17,6 +17,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.state import EventState, Person, RequiredKeys
+from veltrix.ports.history import History
 from veltrix.ports.log import LogIdentity
 
 MOVING_TOPIC_PREFIX = "moving:"
@@ -341,7 +342,7 @@ class Ledger(Protocol):
         ...
 
 
-class LedgerRows(Protocol):
+class LedgerRows(History, Protocol):
     """The whole ledger as canonical rows in key order, for the audit. It has only what a replay reproduces:
     no owner, term, relay position or commit times."""
 

@@ -85,6 +85,7 @@ from veltrix.ports.access import Access
 from veltrix.ports.coordinator import Coordinator
 from veltrix.ports.documents import Documents
 from veltrix.ports.feed import Feed, Replies
+from veltrix.ports.history import SealableHistory
 from veltrix.ports.journal import JournalStore
 from veltrix.ports.ledger import Ledger, LedgerRows
 from veltrix.ports.log import Log
@@ -114,8 +115,8 @@ class ClosableReplies(Replies, Closable, Protocol):
     """A reply channel that may hold connections."""
 
 
-class LedgerAdapter(Ledger, Queries, LedgerRows, Protocol):
-    """The three ports that every ledger adapter implements."""
+class LedgerAdapter(Ledger, Queries, LedgerRows, SealableHistory, Protocol):
+    """The ports that every ledger adapter implements."""
 
 
 class NoticeStoreAdapter(Notices, Deliveries, ActionExecutor, Protocol):

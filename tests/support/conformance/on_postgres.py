@@ -35,7 +35,7 @@ VAULT = "veltrix_vault"
 _EMPTY_TABLES_SQL = """
 DELETE FROM ledger.partitions; DELETE FROM ledger.events; DELETE FROM ledger.counters;
 DELETE FROM ledger.pools; DELETE FROM ledger.seats;
-DELETE FROM ledger.published;
+DELETE FROM ledger.published; DELETE FROM ledger.seals;
 DELETE FROM ledger.spots;
 DELETE FROM ledger.guests;
 DELETE FROM notification.positions; DELETE FROM notification.mail_usage;

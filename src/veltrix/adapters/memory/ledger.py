@@ -21,6 +21,7 @@ from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.outcomes import Decision, Outcome, split_keys
 from veltrix.domain.state import EventState, Person, Pool, RequiredKeys
 from veltrix.ports.errors import Fenced, Mismatch, Rejected
+from veltrix.ports.history import Seal
 from veltrix.ports.ledger import Changes, DueItem, LoadedState, PartitionHead, Term
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.system import Clock
@@ -145,6 +146,10 @@ class MemoryLedger(MemoryQueries):
             changes.last_hash,
             head.topic_id,
         )
+
+    async def store_seal(self, seal: Seal) -> None:
+        self._check_open()
+        self._tables.seals[seal.partition] = seal
 
     # Records that the facts up to `seq` are published. `times` has (fact number, time in ms) pairs.
     async def relayed(

@@ -30,6 +30,7 @@ from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.formats.encoding.wire import encode_fact, encode_stored_spec
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.event_query import EventQuery
+from veltrix.ports.history import Seal, StoredDecision, with_facts
 from veltrix.ports.ledger import ADDON_WAITING, EventRow, PartitionHead, ticket_row_status
 from veltrix.ports.queries import EventView, Filter, Mention, pool_views
 
@@ -261,6 +262,19 @@ class MemoryQueries:
         )
         state_rows = len(tables.events) + len(tables.pools) + len(tables.registrations) + len(tables.tickets)
         return len(tables.partitions) + history_rows + state_rows
+
+    async def decisions(self, partition: int, from_offset: int, limit: int) -> list[StoredDecision]:
+        async def read_facts(after_seq: int, count: int) -> list[bytes]:
+            return [encode_fact(fact) for fact in await self.facts(partition, after_seq, count)]
+
+        stored = self._tables.partitions.get(partition)
+        decisions = [] if stored is None else stored.decisions
+        start = bisect_left(decisions, from_offset, key=lambda decision: decision.offset)
+        return await with_facts(decisions[start : start + limit], read_facts)
+
+    async def seals(self) -> dict[int, Seal]:
+        self._check_open()
+        return dict(self._tables.seals)
 
     async def quarantined(self, partition: int) -> dict[int, str]:
         """Return the error details, by log offset, of the commands whose processing raised an error."""

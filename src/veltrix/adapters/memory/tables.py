@@ -17,6 +17,7 @@ from veltrix.domain.orders.registration import ACTIVE, UNDECIDED, Registration, 
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.slots.timetable import pool_capacities
 from veltrix.ports.errors import Fenced, Rejected
+from veltrix.ports.history import Seal
 from veltrix.ports.ledger import Changes, EventRow, PartitionHead, guests_of, occupied_seat_rows
 
 _ADMITTED = ACTIVE - UNDECIDED
@@ -77,6 +78,7 @@ class Tables:
     """All rows and indexes of the ledger."""
 
     partitions: dict[int, Partition] = field(default_factory=dict)
+    seals: dict[int, Seal] = field(default_factory=dict)
     events: dict[str, EventRow] = field(default_factory=dict)
     event_partition: dict[str, int] = field(default_factory=dict)
     slugs: dict[tuple[str, str], str] = field(default_factory=dict)
@@ -170,6 +172,7 @@ class Tables:
                 number: replace(partition, decisions=list(partition.decisions), facts=list(partition.facts))
                 for number, partition in self.partitions.items()
             },
+            dict(self.seals),
             dict(self.events),
             self.event_partition,
             pools=dict(self.pools),

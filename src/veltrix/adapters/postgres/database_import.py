@@ -47,6 +47,7 @@ _COLUMNS: Final[dict[str, tuple[str, int]]] = {
     ),
     "ledger.facts": ("partition seq data", 2),
     "ledger.published": ("partition seq at_ms", 2),
+    "ledger.seals": ("partition base_rules end_offset sha256", 1),
     "notification.positions": ("partition seq", 1),
     "notification.notices": (
         "place id organizer event partition seq kind registration recipient channel key_id created_ms trace "

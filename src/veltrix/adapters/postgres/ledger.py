@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from dataclasses import astuple
 from typing import Any, Final
 
 from cachetools import LRUCache
@@ -38,6 +39,7 @@ from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.state import RequiredKeys
 from veltrix.formats.encoding.wire import PENDING_DRAW
 from veltrix.ports.errors import Rejected
+from veltrix.ports.history import Seal
 from veltrix.ports.ledger import (
     Changes,
     DueItem,
@@ -60,6 +62,10 @@ WHERE kind = 'erase_person' AND outcome = 'accepted' AND partition = $1 AND "off
 ORDER BY "offset" LIMIT $3
 """
 _MARK_PUBLISHED: Final = "SELECT ledger.relayed($1, $2, $3, $4, $5, $6)"
+_STORE_SEAL: Final = """
+INSERT INTO ledger.seals VALUES ($1, $2, $3, $4)
+ON CONFLICT (partition) DO UPDATE SET base_rules = $2, end_offset = $3, sha256 = $4
+"""
 _NOW_MS: Final = "coalesce($3::bigint, (extract(epoch FROM clock_timestamp()) * 1000)::bigint)"
 # A confirmed registration has a deadline while one of its add-ons is held. Each status has a partial index.
 _DUE_HOLDS: Final = "UNION ALL".join(
@@ -222,6 +228,10 @@ class PostgresLedger(PostgresQueries):
             parameters += columns(seats, count=3)
         await self._postgres.write(lambda connection: connection.fetchval(statement, *parameters))
         self._cache_written_events(changes)
+
+    async def store_seal(self, seal: Seal) -> None:
+        self._check_open()
+        await self._postgres.write(lambda connection: connection.execute(_STORE_SEAL, *astuple(seal)))
 
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()

@@ -35,6 +35,7 @@ from veltrix.domain.outcomes import Decision
 from veltrix.formats.encoding.wire import PENDING_DRAW, decode_fact
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.event_query import EventQuery
+from veltrix.ports.history import Seal, StoredDecision, with_facts
 from veltrix.ports.ledger import ADDON_WAITING, PartitionHead
 from veltrix.ports.queries import EventView, Filter, Mention, pool_views
 
@@ -108,6 +109,11 @@ UNION SELECT event, subject, false FROM ledger.decisions
 WHERE event = ANY($1) AND (kind IN ('change_answers', 'transfer') OR rules_version < 6)
 """
 _FACTS: Final = "SELECT data FROM ledger.facts WHERE partition = $1 AND seq > $2 ORDER BY seq LIMIT $3"
+_DECISIONS: Final = f"""
+SELECT {DECISION_COLUMNS} FROM ledger.decisions d
+WHERE d.partition = $1 AND d."offset" >= $2 ORDER BY d."offset" LIMIT $3
+"""
+_SEALS: Final = "SELECT partition, base_rules, end_offset, sha256 FROM ledger.seals ORDER BY partition"
 # When the command at log offset $2 was committed, and when fact number $3 was published.
 _TIMES: Final = """
 SELECT (SELECT committed_ms FROM ledger.decisions WHERE partition = $1 AND "offset" = $2),
@@ -363,6 +369,16 @@ class PostgresQueries:
                 while page := await self._postgres.with_timeout(link, cursor.fetch(SCAN_ROWS)):
                     for row in page:
                         yield table, tuple(row)
+
+    async def decisions(self, partition: int, from_offset: int, limit: int) -> list[StoredDecision]:
+        async def read_facts(after_seq: int, count: int) -> list[bytes]:
+            return [data for (data,) in await self._rows(_FACTS, partition, after_seq, count)]
+
+        rows = await self._rows(_DECISIONS, partition, from_offset, limit)
+        return await with_facts([decision_of(row) for row in rows], read_facts)
+
+    async def seals(self) -> dict[int, Seal]:
+        return {row[0]: Seal(*row) for row in await self._rows(_SEALS)}
 
     async def quarantined(self, partition: int) -> dict[int, str]:
         """Return the error details, by log offset, of the commands whose processing raised an error."""

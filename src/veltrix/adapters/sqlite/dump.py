@@ -19,7 +19,7 @@ from veltrix.adapters.sqlite.database import Database, DatabaseKind
 from veltrix.adapters.sqlite.faults import error_text
 from veltrix.adapters.sqlite.notice_schema import KIND as NOTICES
 from veltrix.adapters.sqlite.schema import KIND as LEDGER
-from veltrix.adapters.sqlite.schema import NUMBER_MASK, PARTITION_SHIFT
+from veltrix.adapters.sqlite.schema import NUMBER_MASK, PARTITION_SHIFT, SELECT_SEALS
 from veltrix.adapters.sqlite.tables import AccessFile, DocumentsFile, MembersFile, OutreachFile
 from veltrix.adapters.sqlite.uploaded_files import read_parts
 from veltrix.adapters.sqlite.vault import KIND as VAULT
@@ -140,6 +140,7 @@ _TABLES: Final[dict[str, _Table]] = {
     ),
     "ledger.facts": _Table("ledger.db", "SELECT id, data FROM facts ORDER BY id", _convert_fact),
     "ledger.published": _Table("ledger.db", "SELECT id, at_ms FROM published ORDER BY id", _split_id),
+    "ledger.seals": _Table("ledger.db", SELECT_SEALS),
     "notification.positions": _Table("notices.db", "SELECT partition, seq FROM positions ORDER BY partition"),
     "notification.notices": _Table(
         "notices.db", f"SELECT {_NOTICE_COLUMNS} FROM notices ORDER BY place", _convert_notice

@@ -11,6 +11,7 @@ from __future__ import annotations
 import os
 import sqlite3
 from collections.abc import Sequence
+from dataclasses import astuple
 from pathlib import Path
 from typing import Final, Self
 
@@ -31,6 +32,7 @@ from veltrix.adapters.sqlite.schema import (
     HEAD_COLUMNS,
     KIND,
     NUMBER_MASK,
+    STORE_SEAL,
     decision_of,
     row_id_of,
 )
@@ -44,6 +46,7 @@ from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.state import RequiredKeys
 from veltrix.formats.encoding.wire import PENDING_DRAW
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
+from veltrix.ports.history import Seal
 from veltrix.ports.ledger import Changes, DueItem, LoadedState, PartitionHead, Term
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.system import Clock
@@ -279,6 +282,10 @@ class SqliteLedger(SqliteQueries):
         except ConstraintViolation as violation:
             raise batches.commit_error(str(violation), changes) from violation
         self._cache_events(changes)
+
+    async def store_seal(self, seal: Seal) -> None:
+        async with self._require_writer().transaction() as connection:
+            connection.execute(STORE_SEAL, astuple(seal))
 
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()

@@ -34,6 +34,7 @@ from veltrix.adapters.sqlite.schema import (
     HEAD_COLUMNS,
     NUMBER_MASK,
     PARTITION_SHIFT,
+    SELECT_SEALS,
     decision_of,
     decode_code_uses,
     event_of,
@@ -51,6 +52,7 @@ from veltrix.domain.outcomes import Decision
 from veltrix.domain.slots.timetable import pool_capacities
 from veltrix.formats.encoding.wire import PENDING_DRAW
 from veltrix.ports.event_query import EventQuery
+from veltrix.ports.history import Seal, StoredDecision, with_facts
 from veltrix.ports.ledger import ADDON_WAITING, PartitionHead, Term
 from veltrix.ports.queries import EventView, Filter, Mention, pool_views
 
@@ -152,6 +154,7 @@ UNION SELECT event, subject, false FROM decisions
 WHERE event IN (SELECT event FROM people) AND (kind IN ('change_answers', 'transfer') OR rules_version < 6)
 """
 _FACTS: Final = "SELECT data FROM facts WHERE id > ? AND id <= ? ORDER BY id LIMIT ?"
+_DECISIONS: Final = f"SELECT {DECISION_COLUMNS} FROM decisions WHERE id BETWEEN ? AND ? ORDER BY id LIMIT ?"
 _COMMIT_TIME: Final = "SELECT committed_ms FROM decisions WHERE id = ?"
 _PUBLISH_TIME: Final = "SELECT at_ms FROM published WHERE id BETWEEN ? AND ? ORDER BY id LIMIT 1"
 _NEXT_OFFSET: Final = "SELECT next_offset FROM partitions WHERE partition = ?"
@@ -433,6 +436,19 @@ class SqliteQueries:
         return sum(
             self._snapshots.rows(f"SELECT count(*) FROM {table}", ())[0][0] for table, _ in _AUDIT_QUERIES
         )
+
+    async def decisions(self, partition: int, from_offset: int, limit: int) -> list[StoredDecision]:
+        last = row_id_of(partition, NUMBER_MASK)
+
+        async def read_facts(after_seq: int, count: int) -> list[bytes]:
+            rows = self._snapshots.rows(_FACTS, (row_id_of(partition, after_seq), last, count))
+            return [decompress_json(data) for (data,) in rows]
+
+        rows = self._snapshots.rows(_DECISIONS, (row_id_of(partition, from_offset), last, limit))
+        return await with_facts([decision_of(row) for row in rows], read_facts)
+
+    async def seals(self) -> dict[int, Seal]:
+        return {row[0]: Seal(*row) for row in self._snapshots.rows(SELECT_SEALS, ())}
 
     async def quarantined(self, partition: int) -> dict[int, str]:
         """Return the error details, by log offset, of the commands whose processing raised an error."""

@@ -60,13 +60,16 @@ _FROM_VERSION_2: Final = (
         for name in ("one_first_decision", "decisions_by_holder", "decisions_by_named")
     ),
 )
+SELECT_SEALS: Final = "SELECT partition, base_rules, end_offset, sha256 FROM seals ORDER BY partition"
+STORE_SEAL: Final = "REPLACE INTO seals VALUES (?, ?, ?, ?)"
+NO_SEALS: Final = "SELECT 0 AS partition, 0 AS base_rules, 0 AS end_offset, '' AS sha256 WHERE false"
 KIND: Final = DatabaseKind(
     name="ledger",
     application_id=0x56_4C_54_02,  # "VLT" in ASCII, and a number for the kind of file
     version=3,
     schema="ledger",
     upgrades={1: (), 2: _FROM_VERSION_2},
-    fallback_queries=_INDEX_QUERIES,
+    fallback_queries=_INDEX_QUERIES | {"seals": NO_SEALS},
 )
 
 EVENT_COLUMNS: Final = (

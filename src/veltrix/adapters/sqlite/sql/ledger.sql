@@ -197,3 +197,11 @@ CREATE TABLE published (
     id INTEGER PRIMARY KEY,
     at_ms INTEGER
 ) STRICT;
+
+-- The end and the hash of the decisions and facts that older rules made (`ports/history.py`).
+CREATE TABLE seals (
+    partition INTEGER PRIMARY KEY,
+    base_rules INTEGER NOT NULL,
+    end_offset INTEGER NOT NULL,
+    sha256 TEXT NOT NULL
+) STRICT;

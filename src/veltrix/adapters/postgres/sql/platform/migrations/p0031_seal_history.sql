@@ -5,3 +5,13 @@ DROP FUNCTION IF EXISTS
     outreach.save_template;
 DROP FUNCTION outreach.count_orders CASCADE;  -- with its trigger
 DELETE FROM migrations.functions WHERE file = 'outreach';
+
+-- The end and the hash of the decisions and facts that older rules made (`ports/history.py`).
+CREATE TABLE ledger.seals (
+    partition integer PRIMARY KEY,
+    base_rules integer NOT NULL,
+    end_offset bigint NOT NULL,
+    sha256 text NOT NULL
+);
+GRANT SELECT ON ledger.seals TO veltrix_registration, veltrix_processing, veltrix_notification, veltrix_audit;
+GRANT INSERT, UPDATE ON ledger.seals TO veltrix_processing;

@@ -185,6 +185,14 @@ CREATE TABLE ledger.published (
     PRIMARY KEY (partition, seq)
 );
 
+-- The end and the hash of the decisions and facts that older rules made (`ports/history.py`).
+CREATE TABLE ledger.seals (
+    partition integer PRIMARY KEY,
+    base_rules integer NOT NULL,
+    end_offset bigint NOT NULL,
+    sha256 text NOT NULL
+);
+
 -- The versions of the cluster settings, as JSON. etcd distributes them, and gets them back from here.
 CREATE TABLE ledger.settings (
     version bigint PRIMARY KEY,
@@ -230,6 +238,7 @@ GRANT SELECT ON ALL TABLES IN SCHEMA ledger
     TO veltrix_registration, veltrix_processing, veltrix_notification, veltrix_audit;
 GRANT INSERT, UPDATE ON ledger.partitions, ledger.events, ledger.counters, ledger.registrations, ledger.seats
     TO veltrix_processing;
+GRANT INSERT, UPDATE ON ledger.seals TO veltrix_processing;
 GRANT INSERT, UPDATE, DELETE ON ledger.pools TO veltrix_processing;
 GRANT INSERT, DELETE ON ledger.spots TO veltrix_processing;
 GRANT INSERT ON ledger.guests, ledger.decisions, ledger.facts, ledger.published TO veltrix_processing;
