@@ -1,4 +1,4 @@
-"""Checks that each released version of the decision rules still behaves exactly as in its release.
+"""Checks that the released rules which this version supports still behave exactly as in their release.
 
 State is rebuilt by replaying a log of commands, so released rules must never change. A recording holds sample
 logs and, for each command, the decision (accepted or refused) and the facts that the release produced.
@@ -25,8 +25,7 @@ from tests.support.released.rules_replay import (
 )
 from veltrix.domain.commands import KIND_OF
 from veltrix.domain.decider import RULES
-from veltrix.domain.events.event import EventSpec
-from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
 from veltrix.domain.rules_versions import NEW_FIELDS, required_rules
 from veltrix.domain.values import fields_of
 from veltrix.formats.encoding.wire import decode_command
@@ -35,16 +34,16 @@ NEWEST_RELEASED_RULES = 16
 RELEASED_RULES = range(1, NEWEST_RELEASED_RULES + 1)
 
 
-@pytest.fixture(scope="module", params=RELEASED_RULES)
+@pytest.fixture(scope="module", params=range(BASE_RULES, NEWEST_RELEASED_RULES + 1))
 def recording(request: pytest.FixtureRequest) -> Recording:
-    """Return the recording of each released rules version."""
+    """Return the recording of each released rules version that is not sealed."""
     return read_recording(path_of(request.param))
 
 
 @pytest.fixture
 def short_log() -> RecordedLog:
     """Return a recorded log whose fourth record is an accepted registration."""
-    return next(log for log in read_recording(path_of(1)).logs if log.source == "unusual records")
+    return next(log for log in read_recording(path_of(BASE_RULES)).logs if log.source == "unusual records")
 
 
 def test_every_released_rules_version_is_recorded():
@@ -76,7 +75,7 @@ def test_every_command_of_a_version_is_accepted_in_its_recording(recording: Reco
         for decision in decisions
         if decision["outcome"] == "accepted" and decision["rules_version"] == recording.rules_version
     }
-    assert accepted_kinds == {KIND_OF[command] for command in RULES[recording.rules_version].steps}
+    assert accepted_kinds == {KIND_OF[command] for command in RULES[recording.rules_version]}
 
 
 def fields_set_in(value: object) -> Iterator[tuple[type, str]]:
@@ -101,7 +100,7 @@ def test_every_new_field_of_the_newest_released_version_is_accepted_in_its_recor
         for field in fields_set_in(decode_command(step.record.encode("latin-1")).body)
     }
     new = {(kind, name) for kind, names in NEW_FIELDS.items() for name in names if names[name] == version}
-    assert new - sent <= {(EventSpec, "abandoned")}  # only the rules set this field
+    assert new <= sent
 
 
 def test_minimum_rules_version_of_a_command_is_at_most_the_version_that_accepted_it(recording: Recording):
@@ -123,7 +122,7 @@ def test_a_different_decision_is_reported(short_log: RecordedLog):
     """The report names the log, the offset, the record, and the field with both values."""
     short_log.steps[3].result.decision["refusal"] = "full"
     heading, record, difference = first_difference(short_log).splitlines()
-    assert heading.startswith("Log 'unusual records', offset 3, rules version 1")
+    assert heading.startswith(f"Log 'unusual records', offset 3, rules version {BASE_RULES}")
     assert '"kind":"register"' in record
     assert difference == "  decision.refusal: recorded 'full', now None"
 
@@ -151,10 +150,17 @@ def test_the_rare_scenarios_run_under_the_newest_rules():
     assert all(len(write_rules.recorded_log(log).steps) == len(log.records) for log in logs)
 
 
+@pytest.mark.extended
+def test_the_next_recording_continues_sealed_history():
+    logs = list(write_rules.after_sealed_history(NEWEST_RULES))
+    assert {"accounts of rules 10", "repairs of rules 14"} <= {log.source for log in logs}
+    assert not any(map(first_difference, logs))
+
+
 def test_the_writer_never_overwrites_a_recording(tmp_path: Path):
-    released = path_of(1, tmp_path)
+    released = path_of(BASE_RULES, tmp_path)
     released.write_bytes(b"released")
-    with pytest.raises(SystemExit, match="version 1 is released"):
-        write_rules.main(["9.9.9", "2", "1"], tmp_path)
+    with pytest.raises(SystemExit, match=f"version {BASE_RULES} is released"):
+        write_rules.main(["9.9.9", str(NEWEST_RULES), str(BASE_RULES)], tmp_path)
     assert list(tmp_path.iterdir()) == [released]
     assert released.read_bytes() == b"released"

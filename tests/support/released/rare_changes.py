@@ -1,4 +1,4 @@
-"""Command sequences for rare cases of postponements, donations and repairs since version 15 of the rules.
+"""Command sequences for rare cases of postponements and donations.
 
 See `rare_decisions.py` for how they are recorded.
 """
@@ -19,47 +19,14 @@ from tests.support.released.rare_decisions import (
     Sale,
 )
 from veltrix.domain import commands, limits
-from veltrix.domain.commands import Actor
-from veltrix.domain.events.event import RefundStep, TaxPart, TicketType, VatHistory, Waitlist
+from veltrix.domain.events.event import RefundStep, TaxPart, TicketType, Waitlist
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
-from veltrix.domain.money.vat import rates_of
-from veltrix.domain.orders.registration import InvoiceWish
 from veltrix.domain.values import replace
 
-FIRST_RULES = 15
 COURSE = {"days": DAYS, "ends_local": DAYS[-1].ends_local}
 PRIVATE_ROOM = ProgrammeItem(
     "11:00", TITLE, slots=SlotRow("lab", 30, 3, 6, ("std",), exclusive=True, min_people=2)
 )
-
-
-def repairs_of_rules_14(partition: Partition, version: int) -> None:
-    """Sell under rules version 14, and repair the events under `version`.
-
-    The tests' logs cannot show this, because they are recorded without their changes of the rules.
-    """
-    taxed, room = Sale(partition), Sale(partition, programme=(PRIVATE_ROOM,))
-    sold = taxed.paid_order()
-    group = room.order("std", "std", slots=("lab/1",) * 2, payment=AT_DOOR)
-    applications = Sale(partition, needs_approval=True)
-    application = applications.order(invoice=InvoiceWish("INV", "en", ENCRYPTED_PAYLOAD))
-    cancelled = Sale(partition), Sale(partition, **COURSE)
-    for sale in cancelled:
-        sale.change(postponed_ms=partition.now_ms)
-        sale.submit(commands.CancelEvent())
-    partition.submit(commands.AdoptRules(version), actor=Actor.SYSTEM)
-
-    as_sold = replace(STD, tax_bp=1900)
-    restoration = commands.RestoreVat(VatHistory(kept=(as_sold,)), partition.event(taxed.event).version)
-    rates = ((taxed.ticket_number(sold), rates_of(as_sold)),)
-    for _ in range(2):  # an interrupted repair begins again
-        taxed.submit(restoration, actor=Actor.SYSTEM)
-        taxed.submit(commands.SettleAccount(sold, rates=rates), actor=Actor.SYSTEM)
-        applications.submit(commands.SettleAccount(application, address_lost=True), actor=Actor.SYSTEM)
-        for sale in cancelled:
-            sale.submit(commands.CancelEvent(DAYS[1].planned_start_ms("Europe/Berlin")), actor=Actor.SYSTEM)
-    applications.submit(commands.Approve(application))
-    room.submit(commands.Cancel(group, room.ticket_number(group)), **AS_HOLDER)
 
 
 def moved_first_day(partition: Partition) -> None:

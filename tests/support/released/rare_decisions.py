@@ -39,7 +39,6 @@ from veltrix.domain.events.event import (
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.orders.registration import (
     Arrangement,
-    InvoiceLine,
     InvoiceWish,
     Origin,
     PassVisit,
@@ -57,8 +56,6 @@ DAYS = tuple(Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00")
 AS_HOLDER: dict[str, Any] = {"actor": Actor.REGISTRANT, "holder": 1}
 """Options that send a command as the order's first holder instead of the organizer."""
 AT_DOOR, BY_HAND, PROVIDER = PaymentMethod.AT_DOOR, MoneySource.BY_HAND, MoneySource.PROVIDER
-FIRST_RULES = 11
-"""The oldest rules version that supports these scenarios."""
 
 
 class Sale:
@@ -362,28 +359,6 @@ def full_accounts(partition: Partition) -> None:
     for _ in range(limits.PAYMENTS_MAX):
         sale.pay(received, 1)
     sale.pay(order, 8000)
-
-
-def accounts_of_rules_10(partition: Partition, version: int) -> None:
-    """Create orders under rules version 10, which has no per-order accounts, and pay them under `version`."""
-    sale = Sale(partition)
-    expired, paying = sale.order(), sale.order(payment=AT_DOOR)
-    sale.pay(expired, 100)
-    sale.expire(expired)
-    sale.submit(commands.OpenPayment(paying, FIRST_PAYMENT), **AS_HOLDER)
-    sale.transfer(paying)
-    booked, invoiced = (
-        sale.order("std", "std", booking=f"booking-{number}", course=True) for number in (1, 2)
-    )
-    sale.pay(booked, 8000, FIRST_PAYMENT, PROVIDER)
-    sale.pay(invoiced, 8000)
-    received = sale.transfer(booked, sale.ticket_number(booked))
-    other_date = InvoiceLine("Std", "std", (2**32,), price_minor=4000, day="2027-05-08")
-    sale.submit(commands.IssueInvoice(invoiced, "INV", "en", ENCRYPTED_PAYLOAD, others=(other_date,)))
-    partition.submit(commands.AdoptRules(version), actor=Actor.SYSTEM)
-    sale.transfer(paying)
-    for order in (expired, paying, received, invoiced):
-        sale.pay(order, 100, payment_reference(sale[order]))
 
 
 SCENARIOS = (

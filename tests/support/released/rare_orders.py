@@ -1,5 +1,4 @@
-"""Command sequences for rare cases of forms, discounts and chargebacks since version 12 of the business
-rules.
+"""Command sequences for rare cases of forms, discounts and chargebacks.
 
 Their decisions are recorded at a release and replayed by later versions, so they need no assertions.
 `Partition` decides commands in memory. A "std" ticket costs 4000 cents and a "vip" ticket 7000.
@@ -179,4 +178,8 @@ SCENARIOS = (
     late_orders,
     late_approval_with_code,
     transfers_after_restores,
+    recovered_payments,
+    booking_invoices,
+    early_ends,
+    change_after_moved_day,
 )

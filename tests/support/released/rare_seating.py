@@ -1,5 +1,4 @@
-"""Command sequences for rare cases of seating plans, time slots and day tickets under version 12 of the
-business rules.
+"""Command sequences for rare cases of seating plans, time slots and day tickets.
 
 Their decisions are recorded at a release and replayed by later versions, so they need no assertions, and many
 commands are invalid on purpose.

@@ -15,10 +15,12 @@ from typing import Any, Final
 import msgspec
 
 from tests.support.paths import RELEASED
+from veltrix.domain.commands import Actor, AdoptRules, Envelope
+from veltrix.domain.identifiers import command_id
 from veltrix.domain.limits import BASE_RULES
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.state import PartitionState, evolve
-from veltrix.formats.encoding.wire import decode_fact, encode_fact
+from veltrix.formats.encoding.wire import decode_fact, encode_command, encode_fact
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogRecord
 from veltrix.services.processing.batch import decide_batch, read_entries
@@ -99,6 +101,22 @@ def compress(recording: Recording) -> bytes:
     return lzma.compress(msgspec.json.encode(recording), preset=7 | lzma.PRESET_EXTREME)
 
 
+def new_partition(partition: int) -> PartitionState:
+    """Return the state of a partition that has adopted no rules yet."""
+    return PartitionState(partition, rules_version=0)
+
+
+def adoption_record(rules_version: int, offset: int) -> bytes:
+    """Return a record that adopts a rules version and leaves log time alone."""
+    identity = command_id(["adopt", str(rules_version), str(offset)])
+    body = AdoptRules(rules_version)
+    return encode_command(Envelope(identity, "", "", body, Actor.SYSTEM, stamp_ms=None, fingerprint=""))
+
+
+def is_adoption(value: bytes) -> bool:
+    return b'"kind":"adopt_rules"' in value
+
+
 def decide(state: PartitionState, append_ms: int, value: bytes) -> Result:
     """Decide the next record of a partition as processing does, with the whole state in memory."""
     entries = read_entries([LogRecord(state.next_offset, append_ms, value)])
@@ -122,9 +140,21 @@ def fold(state: PartitionState, result: Result) -> None:
     state.next_seq += decision.facts
 
 
+def continued(log: RecordedLog, sealed_records: int, rules_version: int) -> RecordedLog:
+    """Return the log as if it had been sealed after so many records, and then decided by these rules."""
+    state, steps = new_partition(log.partition), log.steps[:sealed_records]
+    for step in steps:
+        fold(state, step.result)
+    records = [(step.append_ms, step.record.encode("latin-1")) for step in log.steps[sealed_records:]]
+    adoption = (steps[-1].append_ms, adoption_record(rules_version, sealed_records))
+    for append_ms, value in (adoption, *(record for record in records if not is_adoption(record[1]))):
+        steps.append(Step(append_ms, value.decode("latin-1"), decide(state, append_ms, value)))
+    return RecordedLog(log.source, log.partition, steps)
+
+
 def first_difference(log: RecordedLog) -> str | None:
     """Fold a log's sealed history, replay the rest, and describe the first result that is not as recorded."""
-    state = PartitionState(log.partition, rules_version=0)
+    state = new_partition(log.partition)
     for offset, step in enumerate(log.steps):
         if step.result.decision["rules_version"] < BASE_RULES:
             fold(state, step.result)

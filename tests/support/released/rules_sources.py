@@ -30,10 +30,10 @@ from tests.support.domain.partition import (
 from tests.support.domain.random_commands import CommandGenerator, any_intent, any_spec
 from tests.support.draws import PartitionDraw
 from tests.support.released import rare_changes, rare_decisions, rare_orders, rare_seating
+from tests.support.released.rules_replay import adoption_record, is_adoption
 from veltrix.adapters.memory import MemoryLog
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor, Envelope
-from veltrix.domain.decider import RULES
 from veltrix.domain.events.event import Waitlist, WaitlistMode
 from veltrix.domain.identifiers import command_id
 from veltrix.formats.encoding.wire import WireError, decode_command, encode_command
@@ -55,16 +55,12 @@ EVENT_COMMANDS: Final = (
     commands.MarkRestored(NOW_MS, skip_tickets=100),
 )
 """Commands that a mutated log occasionally picks at random. Those listed twice are twice as likely."""
-RARE_SCENARIOS: Final = {
-    **dict.fromkeys(rare_decisions.SCENARIOS, rare_decisions.FIRST_RULES),
-    **dict.fromkeys((*rare_orders.SCENARIOS, *rare_seating.SCENARIOS), 12),
-    rare_orders.recovered_payments: 14,
-    rare_orders.booking_invoices: 14,
-    rare_orders.early_ends: 16,
-    rare_orders.change_after_moved_day: 16,
-    **dict.fromkeys(rare_changes.SCENARIOS, rare_changes.FIRST_RULES),
-}
-"""Each scenario with its first rules version."""
+RARE_SCENARIOS: Final = (
+    *rare_decisions.SCENARIOS,
+    *rare_orders.SCENARIOS,
+    *rare_seating.SCENARIOS,
+    *rare_changes.SCENARIOS,
+)
 
 
 @dataclass(frozen=True)
@@ -89,14 +85,6 @@ def simulated_logs(rules_version: int, seed: int) -> list[Log]:
     ):
         explore.run(seed, SIMULATED_S, faults=[name for name in FAULTS if name != RollingUpgrade.name])
     return logs
-
-
-def bounded_logs(seed: int) -> tuple[list[Log], dict[str, float]]:
-    """Run the simulator as usual, and return the logs of its partitions with the limits that it lowered."""
-    with _captured_logs(f"simulator, seed {seed}") as logs:
-        plan = explore.run(seed, SIMULATED_S).plan
-    assert plan is not None
-    return logs, dict(plan.bounds)
 
 
 def logs_of_tests(arguments: Sequence[str]) -> list[Log]:
@@ -190,7 +178,7 @@ def unusual_records(rules_version: int) -> Log:
         partition.envelope(commands.CorrectTime(limits.CLOCK_MAX_MS + 1), actor=Actor.SYSTEM),
         partition.envelope(commands.CorrectTime(-1), actor=Actor.SYSTEM),
         partition.envelope(commands.AdoptRules(rules_version), actor=Actor.SYSTEM),
-        partition.envelope(commands.AdoptRules(1), actor=Actor.SYSTEM),
+        partition.envelope(commands.AdoptRules(rules_version - 1), actor=Actor.SYSTEM),
     ]
     values = [
         value.replace(b'"v":1', b'"v":999'),
@@ -205,24 +193,14 @@ def unusual_records(rules_version: int) -> Log:
 
 def logs_at_limits(rules_version: int) -> list[Log]:
     """Return logs that exceed the limits which random commands do not reach."""
-    logs = [_long_waitlist(rules_version), _crowded_registration(rules_version)]
-    return [*logs, _large_draw()] if commands.CloseDraw in RULES[rules_version].steps else logs
+    return [_long_waitlist(rules_version), _crowded_registration(rules_version), _large_draw()]
 
 
 def rare_logs(rules_version: int) -> Iterator[Log]:
     """Yield a log for each of the `RARE_SCENARIOS`, and one that repeats a malformed command."""
-    if rules_version < rare_decisions.FIRST_RULES:
-        return
-    for scenario, first_version in RARE_SCENARIOS.items():
-        if rules_version < first_version:
-            continue
+    for scenario in RARE_SCENARIOS:
         scenario(partition := partition_with_rules(rules_version))
         yield with_adoption(_log_of(scenario.__name__.replace("_", " "), partition), rules_version)
-    rare_decisions.accounts_of_rules_10(partition := partition_with_rules(10), rules_version)
-    yield with_adoption(_log_of("accounts of rules 10", partition), 10)
-    if rules_version >= rare_changes.FIRST_RULES:
-        rare_changes.repairs_of_rules_14(partition := partition_with_rules(14), rules_version)
-        yield with_adoption(_log_of("repairs of rules 14", partition), 14)
     malformed = Partition().envelope(commands.Cancel("x" * (limits.COMMAND_TEXT_MAX_CHARS + 1)))
     repeated = Log("repeated malformed command", 0, ((NOW_MS, encode_command(malformed)),) * 2)
     yield with_adoption(repeated, rules_version)
@@ -267,24 +245,19 @@ def _crowded_registration(rules_version: int) -> Log:
         *[commands.AddTicket(registration, "std")] * limits.TICKETS_PER_REGISTRATION_MAX,
     ]
     for body in bodies:
-        if type(body) in RULES[rules_version].steps:
-            partition.submit(body, event)
+        partition.submit(body, event)
     return _log_of("many questions, payments, invoices and tickets", partition)
 
 
 def without_adoptions(log: Log) -> Log:
     """Return the log without its changes of the rules version."""
-    records = tuple(record for record in log.records if b'"kind":"adopt_rules"' not in record[1])
+    records = tuple(record for record in log.records if not is_adoption(record[1]))
     return replace(log, records=records)
 
 
 def with_adoption(log: Log, rules_version: int, offset: int = 0) -> Log:
     """Return the log with a record at `offset` that adopts a rules version and leaves log time alone."""
-    identity = command_id(["adopt", str(rules_version), str(offset)])
-    envelope = Envelope(
-        identity, "", "", commands.AdoptRules(rules_version), Actor.SYSTEM, stamp_ms=None, fingerprint=""
-    )
-    adoption = (log.records[offset][0], encode_command(envelope))
+    adoption = (log.records[offset][0], adoption_record(rules_version, offset))
     return replace(log, records=(*log.records[:offset], adoption, *log.records[offset:]))
 
 

@@ -1,4 +1,4 @@
-"""Records regression logs for new versions of the business rules: `make released-rules NAME=0.7.0`.
+"""Records regression logs for new versions of the business rules: `make released-rules NAME=2.0.0`.
 
 Many candidate command logs are decided under each version, and those that cover a new "feature" are kept. A
 feature is a kind of command combined with a code branch, a refusal, a fact, or a field that differs in an
@@ -29,8 +29,10 @@ from tests.support.released.rules_replay import (
     Result,
     Step,
     compress,
+    continued,
     decide,
     differences,
+    new_partition,
     path_of,
     read_recording,
     supplements_of,
@@ -38,6 +40,7 @@ from tests.support.released.rules_replay import (
 from tests.support.released.rules_sources import Log
 from veltrix import __version__, domain
 from veltrix.domain.decider import RULES
+from veltrix.domain.limits import BASE_RULES
 from veltrix.domain.state import PartitionState
 from veltrix.domain.values import replace
 from veltrix.lab.simulator.explore import (
@@ -79,7 +82,6 @@ API_TESTS: Final = (
     "tests/fast/features/payments/online/books/test_disputes.py",
     "tests/fast/features/payments/test_course_refunds.py",
     "tests/fast/features/registrations/test_questions.py",
-    "tests/fast/released/test_slot_fixes.py",
     "tests/fast/pages/site/registration/test_seats.py",
     "tests/fast/features/answer_files/test_consent_forms.py",
     "tests/fast/pages/console/people/test_entry_removal.py",
@@ -143,13 +145,6 @@ TESTS: Final = (
     "--deselect=tests/fast/features/series/test_moved_tickets.py::test_a_crash_at_any_step",
 )
 """The arguments of pytest for the tests whose commands are candidates."""
-
-CONFERENCE_RULES: Final = 7
-"""The simulator's conferences need this rules version."""
-COURSE_RULES: Final = 11
-"""The simulator's courses need this rules version."""
-SEATING_RULES: Final = 12
-"""The simulator's time slots, reserved seats and verifiable draws need this rules version."""
 
 SEEDS_OF_A_KIND: Final = 3
 """The number of simulator runs for each kind of event."""
@@ -219,7 +214,7 @@ def _traced(state: PartitionState, append_ms: int, value: bytes) -> tuple[Result
 
 def _results(log: Log) -> Iterator[Result]:
     """Yield the results of a log, up to a record that would be quarantined."""
-    state = PartitionState(log.partition)
+    state = new_partition(log.partition)
     for append_ms, value in log.records:
         try:
             yield decide(state, append_ms, value)
@@ -229,7 +224,7 @@ def _results(log: Log) -> Iterator[Result]:
 
 def measure(log: Log, rules_version: int, max_records: int | None = LOG_MAX_RECORDS) -> Candidate:
     """Decide a log up to a record that would be quarantined, and note what it covers under this version."""
-    state = PartitionState(log.partition)
+    state = new_partition(log.partition)
     results = list[Result]()
     features: dict[Hashable, int] = {}
     for append_ms, value in log.records[:max_records]:
@@ -291,19 +286,13 @@ def choose(candidates: Sequence[Candidate], covered: set[Hashable]) -> Iterator[
 
 def _simulated(rules_version: int) -> list[Candidate]:
     """Return the logs of several simulator runs under a rules version."""
+    first_seed = 100 * rules_version
     kinds: list[Iterable[int]] = [
-        (
-            seed
-            for seed in seeds_with({"holders"}, 100 * rules_version)
-            if "conference" not in features_of(seed)
-        )
+        (seed for seed in seeds_with({"holders"}, first_seed) if "conference" not in features_of(seed)),
+        seeds_with({"invoices", "bookings", "cards"}, first_seed),
+        seeds_with({"courses", "rebookings"}, FIRST_DISASTER_SEED),
+        seeds_with({"slots", "spots", "draws"}, FIRST_RESERVED_SEATS_SEED),
     ]
-    if rules_version >= CONFERENCE_RULES:
-        kinds.append(seeds_with({"invoices", "bookings", "cards"}, 100 * rules_version))
-    if rules_version >= COURSE_RULES:
-        kinds.append(seeds_with({"courses", "rebookings"}, FIRST_DISASTER_SEED))
-    if rules_version >= SEATING_RULES:
-        kinds.append(seeds_with({"slots", "spots", "draws"}, FIRST_RESERVED_SEATS_SEED))
     seeds = [seed for kind in kinds for seed in itertools.islice(kind, SEEDS_OF_A_KIND)]
     logs = [log for seed in seeds for log in sources.simulated_logs(rules_version, seed)]
     return [measure(log, rules_version) for log in logs]
@@ -349,16 +338,23 @@ def record(rules_version: int, release: str, test_logs: Sequence[Log]) -> Record
     variations = [sources.variation(random.choice(originals), random) for _ in range(VARIATIONS)]
     variations += itertools.islice(sources.event_variations(originals, random), EVENT_VARIATIONS)
     chosen += choose([measure_with_neighbours(log, rules_version) for log in variations], covered)
-    if rules_version > 1:
-        upgrades = [_upgraded(log, rules_version, random) for log in originals for _ in range(UPGRADES)]
-        chosen += choose([measure(log, rules_version) for log in upgrades], covered)
-    return Recording(rules_version, release, [_recorded(candidate) for candidate in chosen])
+    upgrades = [_upgraded(log, rules_version, random) for log in originals for _ in range(UPGRADES)]
+    chosen += choose([measure(log, rules_version) for log in upgrades], covered)
+    return Recording(rules_version, release, [*map(_recorded, chosen), *after_sealed_history(rules_version)])
+
+
+def after_sealed_history(rules_version: int) -> Iterator[RecordedLog]:
+    """Decide the previous recording's logs that begin with sealed history, which no rules can write again."""
+    for log in read_recording(path_of(rules_version - 1)).logs:
+        sealed_records = sum(step.result.decision["rules_version"] < BASE_RULES for step in log.steps)
+        if sealed_records > 1:
+            yield continued(log, sealed_records, rules_version)
 
 
 def _upgraded(log: Log, rules_version: int, random: Random) -> Log:
-    """Return a log that starts under an older rules version and upgrades at a random offset."""
-    offset, older_version = random.randrange(2, len(log.records)), random.randrange(1, rules_version)
-    upgraded = sources.with_adoption(sources.with_adoption(log, rules_version, offset), older_version)
+    """Return a log that starts under the base version and upgrades at a random offset."""
+    offset = random.randrange(2, len(log.records))
+    upgraded = sources.with_adoption(sources.with_adoption(log, rules_version, offset), BASE_RULES)
     return replace(upgraded, source=f"upgrade in {log.source}")
 
 
@@ -393,7 +389,7 @@ def write_supplement(path: Path, release: str) -> None:
 def main(arguments: Sequence[str], folder: Path = RECORDINGS) -> None:
     """Write the recordings that are asked for; never overwrite one."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("release", help="the release that makes the decisions, such as 0.7.0")
+    parser.add_argument("release", help="the release that makes the decisions, such as 2.0.0")
     parser.add_argument("versions", nargs="*", type=int, help="default: all that have no recording")
     parser.add_argument("--supplement", type=int, metavar="VERSION", help="add new rare logs to a recording")
     options = parser.parse_args(arguments)
