@@ -11,7 +11,7 @@ transferred ticket's invoice line to the recipient's registration. Their invoice
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from functools import partial
 from typing import Final
 
@@ -50,31 +50,24 @@ from veltrix.domain.rules.billing import (
     refunded_charges_minor,
 )
 from veltrix.domain.rules.invoices import is_billable
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.values import replace
 from veltrix.features.invoices import bills_legacy
 from veltrix.features.invoices.content import invoice_request_deadline_ms
 from veltrix.features.invoices.order_parts import OrderFinder, OrderParts, Part
 from veltrix.formats.formatting.formats import local_day
 from veltrix.formats.texts import LANGUAGES
-from veltrix.foundation.commands.gateway import CommandGateway
 
 _SAMPLE_PREFIX: Final = "PRACTICE-"
 _DATE_CHARS: Final = len("2031-03-18")
-_FIXES: Final = (Fix.INVOICES_NAME_SLOTS, Fix.UNKNOWN_TIMES, Fix.SERVICE_FROM_JOINING)
-"""The corrections of the rules that change an invoice's content."""
 
 
 class Bill:
     """The current charges and the issued documents of one order."""
 
-    def __init__(self, order: str, parts: OrderParts, *, has_journal: bool, fixes: list[Fix]) -> None:
-        self._fixes = fixes
+    def __init__(self, order: str, parts: OrderParts) -> None:
         self.order = order
         self.parts = parts
         self.all_parts = [parts.billing, *parts.others]
-        self.has_journal = has_journal
-        """False while the event still runs on the old rules, which keep no accounting journal."""
         self.registration, self.cached_event = parts.billing.registration, parts.billing.cached_event
         self.documents = invoices_of(self.registration, order)
         """The order's invoices and credit notes."""
@@ -89,9 +82,7 @@ class Bill:
         self._split_off_tickets = bills_legacy.split_off_tickets(parts)
         """The numbers of the tickets whose lines the old rules moved to another registration."""
         # The language affects only the lines' titles, so any language serves for comparing amounts.
-        billing_charges, self._other_charges = self._compute_charges(
-            LANGUAGES[0], by_old_rules=not has_journal
-        )
+        billing_charges, self._other_charges = self._compute_charges(LANGUAGES[0])
         self._charges = billing_charges.plus(self._other_charges)
         self.lines = self._charges.lines
         """The current charges of all parts, as invoice lines."""
@@ -110,8 +101,7 @@ class Bill:
         """Whether the order was paid with test money, and can get an unnumbered sample invoice."""
         registration = self.registration
         return (
-            self.has_journal
-            and registration.has_sample_invoice
+            registration.has_sample_invoice
             and self.order == order_of_holder(registration, holder=1)  # the original buyer's order
         )
 
@@ -143,8 +133,10 @@ class Bill:
         if not self.documents or self.parts.is_incomplete:
             return False
         # A registration gets its `account` with its first change under the new rules.
-        if self.has_journal and all(part.registration.account is UNSET for part in self.all_parts):
-            billing_charges, others = self._compute_charges(LANGUAGES[0], by_old_rules=True)
+        if all(part.registration.account is UNSET for part in self.all_parts):
+            billing_charges, others = self._combine(
+                bills_legacy.charges_by_part(self.order, self.parts, LANGUAGES[0])
+            )
             if not self._differs(billing_charges.plus(others)):
                 return False
         return self._differs(self._charges)
@@ -197,9 +189,7 @@ class Bill:
             self.has_pending_request and registration.has_sample_invoice and self.paid_minor
         ):
             return None
-        billing_charges, others = self._compute_charges(
-            invoice_request.language, by_old_rules=not self.has_journal
-        )
+        billing_charges, others = self._compute_charges(invoice_request.language)
         starts, ends = self._service_time()
         return Invoice(
             number=0,  # the invoice number that marks a sample
@@ -218,8 +208,7 @@ class Bill:
         )
 
     def _service_time(self) -> tuple[str, str]:
-        from_joining = Fix.SERVICE_FROM_JOINING in self._fixes
-        return service_time(self.cached_event.event.spec, self.registration, from_joining=from_joining)
+        return service_time(self.cached_event.event.spec, self.registration, from_joining=True)
 
     def has_current_service_dates(self) -> bool:
         """Whether the open invoices still have the right service dates. The event may have been moved."""
@@ -254,7 +243,7 @@ class Bill:
         if self.invoice is None:
             return False
         language = self.invoice.language
-        own, others = self._compute_charges(language, by_old_rules=not self.has_journal)
+        own, others = self._compute_charges(language)
         charged, invoiced = (
             {line.title for line in lines if line.price_minor}
             for lines in (own.plus(others).lines, self.invoiced_lines)
@@ -266,7 +255,7 @@ class Bill:
 
     def command(self, prefix: str, language: str, payload: EncryptedPayload) -> IssueInvoice:
         """Build the command that cancels the open invoice and invoices the current charges."""
-        _, others = self._compute_charges(language, by_old_rules=not self.has_journal)
+        _, others = self._compute_charges(language)
         payment_deadlines_ms = [
             part.registration.hold_deadline_ms
             for part in self.parts.others
@@ -290,11 +279,10 @@ class Bill:
     def reissue_command(self, prefix: str, language: str, payload: EncryptedPayload) -> IssueInvoice:
         """Build the command for an invoice with a new recipient or address.
 
-        Unlike `command`, it repeats the lines of tickets that were transferred under the old rules. If the
-        old rules still apply, they add these lines themselves.
+        Unlike `command`, it repeats the lines of tickets that were transferred under the old rules.
         """
         command = self.command(prefix, language, payload)
-        repeated = self._legacy_transferred_charges.lines if self.has_journal else ()
+        repeated = self._legacy_transferred_charges.lines
         others_paid_minor = (command.others_paid_minor or 0) + self._legacy_transferred_charges.paid_minor
         return replace(
             command,
@@ -332,23 +320,23 @@ class Bill:
             for invoice in self.open_invoices
         )
 
-    def _compute_charges(self, language: str, *, by_old_rules: bool) -> tuple[InvoiceCharges, InvoiceCharges]:
-        """Return the charges of the billing registration, and the combined charges of all other parts."""
-        if by_old_rules:
-            billing_charges, *others = bills_legacy.charges_by_part(self.order, self.parts, language)
-        else:
-            as_sample = self.registration.has_sample_invoice
-            billing_charges, *others = (
-                charged_to(
-                    self.order,
-                    part.cached_event.event,
-                    part.registration,
-                    language,
-                    as_sample=as_sample,
-                    names_slots=Fix.INVOICES_NAME_SLOTS in self._fixes,
-                )
-                for part in self.all_parts
+    def _compute_charges(self, language: str) -> tuple[InvoiceCharges, InvoiceCharges]:
+        as_sample = self.registration.has_sample_invoice
+        return self._combine(
+            charged_to(
+                self.order,
+                part.cached_event.event,
+                part.registration,
+                language,
+                as_sample=as_sample,
+                names_slots=True,
             )
+            for part in self.all_parts
+        )
+
+    def _combine(self, charges_by_part: Iterable[InvoiceCharges]) -> tuple[InvoiceCharges, InvoiceCharges]:
+        """Return the charges of the billing registration, and the combined charges of all other parts."""
+        billing_charges, *others = charges_by_part
         combined = InvoiceCharges()
         for part, charged in zip(self.parts.others, others, strict=True):
             lines = tuple(self._to_shared_invoice_line(line, part) for line in charged.lines)
@@ -363,8 +351,8 @@ class Bill:
             line,
             ticket_numbers=tuple(part.numbers[number] for number in line.ticket_numbers),
             day=UNSET if event.id == self.cached_event.event.id else event.spec.planned_start[:_DATE_CHARS],
-            undated=(Fix.UNKNOWN_TIMES in self._fixes and not event.spec.has_date()) or UNSET,
-            event=event.id if self.has_journal else UNSET,
+            undated=not event.spec.has_date() or UNSET,
+            event=event.id,
         )
 
 
@@ -382,20 +370,12 @@ def orders_of(registration: Registration) -> list[str]:
 
 
 class Bills:
-    def __init__(self, finder: OrderFinder, gateway: CommandGateway) -> None:
+    def __init__(self, finder: OrderFinder) -> None:
         self.finder = finder
-        self._gateway = gateway
 
     async def load(self, registration: Registration, order: str) -> Bill:
         """Load the bill of `order`, which must be one of the registration's orders."""
-        parts = await self.finder.parts(registration, order)
-        partition = parts.billing.cached_event.partition
-        return Bill(
-            order,
-            parts,
-            has_journal=True,
-            fixes=[fix for fix in _FIXES if await self._gateway.has_rules(partition, fix.since)],
-        )
+        return Bill(order, await self.finder.parts(registration, order))
 
     async def is_invoiced_elsewhere(self, registration: Registration) -> bool:
         """Whether another registration has an open or requested invoice for this holder's order."""

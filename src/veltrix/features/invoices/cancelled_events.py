@@ -19,10 +19,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.history.accounts import account_of
 from veltrix.domain.orders.registration import Registration
-from veltrix.features.invoices.bills import orders_of
-from veltrix.features.invoices.reconciler import InvoiceReconciler
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.jobs.due_work import DueWork, Retries
 from veltrix.foundation.jobs.reactions import Reaction, ReactionName, ReactionStore
 from veltrix.foundation.jobs.stalls import WorkKind
@@ -41,8 +38,8 @@ class Settlement(msgspec.Struct):
 
     arrival: int = -1
     """The arrival number (sort key) of the last registration processed; -1 at the start."""
-    has_journal: bool = False
-    """Whether the active rules version supports `SettleAccount`. If not, the run is repeated later."""
+    is_settled: bool = msgspec.field(default=False, name="has_journal")
+    """Whether the registrations up to `arrival` were settled. If not, the run starts at the beginning."""
 
 
 class CancelledEvents:
@@ -51,17 +48,13 @@ class CancelledEvents:
         ports: Ports,
         signer: Signer,
         event_cache: EventCache,
-        gateway: CommandGateway,
         system_commands: SystemCommands,
-        reconciler: InvoiceReconciler,
         retries: Retries,
         reactions: ReactionStore,
     ) -> None:
         self._ports = ports
         self._event_cache = event_cache
-        self._gateway = gateway
         self._commands = system_commands
-        self._reconciler = reconciler
         self._records = RecordStore(ports.documents, signer, ports.entropy, "event_settlement", Settlement)
         self.work = DueWork(
             WorkKind.CANCELLED_EVENT, self._records, self._settle_page, retries, concurrency=1
@@ -76,39 +69,26 @@ class CancelledEvents:
         self.work.wake()
 
     async def _settle_page(self, record: Record[Settlement]) -> None:
-        """Settle the next page of registrations.
-
-        Rules versions up to 10 lack `SettleAccount`, so there only the invoices are corrected.
-        """
+        """Settle the next page of registrations."""
         queries = self._ports.queries
         await queries.sync_reads()  # a former database primary may lack the event or its newest orders
         if await queries.event(record.id) is None:
             await self._records.remove(record.document.organizer, record.id)
             return
         cached_event = await self._event_cache.latest(record.id)
-        is_first_page = record.value.arrival < 0
-        if is_first_page:
-            record.value.has_journal = True
-        page = await queries.registrations(Filter(record.id), record.value.arrival, limits.JOB_CHUNK)
+        after = record.value.arrival if record.value.is_settled else -1
+        page = await queries.registrations(Filter(record.id), after, limits.JOB_CHUNK)
         unpaid = [
             registration
             for registration in page
             if account_of(cached_event.event.spec, registration).due_minor()
         ]
-        if record.value.has_journal:
-            await settle_accounts(self._commands, cached_event, unpaid, "cancelled event")
-        else:
-            for registration in unpaid:
-                for order in orders_of(registration):
-                    await self._reconciler.review(registration, order)
-        now_ms = self._ports.clock.now_ms()
+        await settle_accounts(self._commands, cached_event, unpaid, "cancelled event")
         if page:
-            await self._records.change(
-                record, Settlement(page[-1].arrival, record.value.has_journal), due_ms=now_ms
-            )
+            progress = Settlement(page[-1].arrival, is_settled=True)
+            await self._records.change(record, progress, due_ms=self._ports.clock.now_ms())
         else:
-            due_ms = _NEVER if record.value.has_journal else now_ms + limits.INVOICE_RETRY_MAX_MS
-            await self._records.change(record, Settlement(), due_ms=due_ms)
+            await self._records.change(record, Settlement(), due_ms=_NEVER)
 
 
 async def settle_accounts(

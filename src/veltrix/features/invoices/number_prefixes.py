@@ -18,7 +18,6 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.features.events.operations import load_own_event
 from veltrix.foundation.commands.event_cache import EventCache
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.jobs.system_commands import SystemCommands
 from veltrix.foundation.records.restores import RestoreStore
 from veltrix.foundation.records.store import RecordStore
@@ -55,10 +54,8 @@ class InvoicePrefixOperations:
         ports: Ports,
         signer: Signer,
         event_cache: EventCache,
-        gateway: CommandGateway,
         system_commands: SystemCommands,
     ) -> None:
-        self._gateway = gateway
         self._system_commands = system_commands
         self._restores = RestoreStore(ports.documents)
         self._ports = ports

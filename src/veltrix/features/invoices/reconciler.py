@@ -30,7 +30,6 @@ from veltrix.domain.rules.billing import order_awaiting_invoice
 from veltrix.features.invoices.bills import Bill, Bills, orders_of
 from veltrix.features.invoices.number_prefixes import InvoicePrefixOperations
 from veltrix.features.journal.conversion import concerns_journal
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.jobs.due_work import DueWork, Retries
 from veltrix.foundation.jobs.reactions import Reaction, ReactionName, ReactionStore
 from veltrix.foundation.jobs.stalls import WorkKind
@@ -59,7 +58,6 @@ class InvoiceReconciler:
         self,
         ports: Ports,
         signer: Signer,
-        gateway: CommandGateway,
         system_commands: SystemCommands,
         bills: Bills,
         prefixes: InvoicePrefixOperations,
@@ -67,7 +65,6 @@ class InvoiceReconciler:
         reactions: ReactionStore,
     ) -> None:
         self._ports = ports
-        self._gateway = gateway
         self._commands = system_commands
         self.bills = bills
         self._prefixes = prefixes
@@ -113,11 +110,7 @@ class InvoiceReconciler:
         for record in await self._checks.load_current(
             organizer, lambda check: check.document.due_ms != _NEVER
         ):
-            try:
-                await self._reconcile(record.value)
-            except Problem as problem:
-                if problem.code != "upgrade_in_progress":  # may last indefinitely, so do not retry
-                    raise
+            await self._reconcile(record.value)
 
     async def _review_orders(self, organizer: str, registration_id: str) -> None:
         # An organizer without an invoice number prefix has no issued or requested invoices.
@@ -192,7 +185,7 @@ def _subject_of(numbered: NumberedFact) -> str | None:
     registration = fact.registration
     if registration is None or fact.reason == INVOICE_ISSUED:
         return None
-    # Under rules without accounts, a fact shows neither its charges nor whether its order is shared.
+    # Without an account, a fact shows neither its charges nor whether its order is shared.
     may_be_outdated = (
         concerns_journal(fact) if registration.account is UNSET else registration.invoices and fact.charges
     )

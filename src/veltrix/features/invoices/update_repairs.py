@@ -11,7 +11,6 @@ from contextlib import suppress
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.rules_versions import Since
 from veltrix.foundation.jobs.due_work import DueWork, Retries, was_claimed_within
 from veltrix.foundation.jobs.stalls import WorkKind
 from veltrix.foundation.records.fact_reader import Throttle
@@ -40,7 +39,7 @@ class UpdateRepair:
         ports: Ports,
         retries: Retries,
         create_throttle: Callable[[], Throttle],
-        since: int = Since.STORED_VAT,
+        since: int = 15,
     ) -> None:
         self._since = since
         self._queries = ports.queries

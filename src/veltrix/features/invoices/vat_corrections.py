@@ -1,7 +1,7 @@
 """Background work that applies an event's corrected VAT rates to the journal and to invoices.
 
 Changing an event does not change its registrations, so each affected one gets a `SettleAccount` command.
-Earlier rules versions did not record corrections, so each event with edited ticket types is checked once.
+A fact may not show that it corrected a rate, so each event with edited ticket types is checked once.
 """
 
 from __future__ import annotations
@@ -15,7 +15,6 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.money.vat import with_corrected_rates
 from veltrix.features.invoices.cancelled_events import settle_accounts
 from veltrix.foundation.commands.event_cache import EventCache
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.jobs.due_work import DueWork, Retries
 from veltrix.foundation.jobs.reactions import Reaction, ReactionName, ReactionStore
 from veltrix.foundation.jobs.stalls import WorkKind
@@ -24,7 +23,6 @@ from veltrix.foundation.records.store import Record, RecordStore
 from veltrix.ports.queries import Filter
 
 _NEVER: Final = 0
-_RETRY_MS: Final = 1_000
 _BEFORE_FIRST_ARRIVAL: Final = -1
 
 
@@ -33,14 +31,12 @@ class VatCorrections:
         self,
         signer: Signer,
         event_cache: EventCache,
-        gateway: CommandGateway,
         system_commands: SystemCommands,
         retries: Retries,
         reactions: ReactionStore,
     ) -> None:
         self._ports = ports = reactions.ports
         self._event_cache = event_cache
-        self._gateway = gateway
         self._commands = system_commands
         self._records = RecordStore(ports.documents, signer, ports.entropy, "vat_correction", int)
         """For each change of VAT, the arrival number of the last registration that was checked."""
@@ -64,8 +60,7 @@ class VatCorrections:
         await queries.sync_reads()  # a former database primary may lack the change or the newest orders
         page = await queries.registrations(Filter(record.document.event), record.value, limits.JOB_CHUNK)
         if not page and record.value < 0:
-            # The event has no registrations. Free the id, which a later correction reuses under earlier
-            # rules.
+            # The event has no registrations. Free the id, because a later fact may repeat it.
             await self._records.remove(record.document.organizer, record.id)
             return
         cached_event = await self._event_cache.latest(record.document.event)

@@ -29,7 +29,6 @@ from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
 from veltrix.formats.formatting.formats import local_day
 from veltrix.foundation.commands.event_cache import CachedEvent
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.foundation.schemas.registration_requests import TicketNumber, check_line
 from veltrix.foundation.schemas.registration_responses import Changed
@@ -108,7 +107,7 @@ def validate_payment(body: PaymentBody) -> None:
         raise invalid_body(*faults)
 
 
-async def check_refunded_ticket(gateway: CommandGateway, access: RegistrationAccess, number: int) -> None:
+def check_refunded_ticket(access: RegistrationAccess, number: int) -> None:
     """Raise `Problem` unless a refund can refer to this ticket."""
     if number not in access.registration.item_numbers():
         raise Problem(Refusal.UNKNOWN_TICKET.value)
@@ -258,7 +257,7 @@ class ManualPaymentOperations:
         access = await self._registrations.resolve(request)
         day = "" if body.day is None else earlier_day(self._clock, access, body.day)
         if body.ticket_number:
-            await check_refunded_ticket(self._submitter.gateway, access, body.ticket_number)
+            check_refunded_ticket(access, body.ticket_number)
         command = _command_for(access.registration, body, day)
         identity = self._registrations.build_request(request, "POST", "payments", access)
         if isinstance(command, ReversePayment):
@@ -285,8 +284,7 @@ class ManualPaymentOperations:
             return command
         statement = statement_of(cached_event.event, access.registration)
         line = _mistaken_payment(statement, body)
-        is_imported = is_imported_reference(line.payment.reference)
-        if is_imported:
+        if is_imported_reference(line.payment.reference):
             await self._transfers.reopen(cached_event.event, line, command.amount_minor, envelope.id)
         return replace(command, payment=line.payment.id)
 

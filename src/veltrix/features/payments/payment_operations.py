@@ -25,7 +25,6 @@ from veltrix.features.payments.online.records import RefundReason, Stage
 from veltrix.features.payments.operations import check_refunded_ticket
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.web.operations import (
     ORGANIZER,
@@ -42,12 +41,9 @@ _REFUND_STATES: Final = {RefundStatus.SENDING: RefundState.ON_ITS_WAY, RefundSta
 
 
 class PaymentOperations:
-    def __init__(
-        self, online: OnlinePaymentOperations, registrations: RegistrationOperations, gateway: CommandGateway
-    ) -> None:
+    def __init__(self, online: OnlinePaymentOperations, registrations: RegistrationOperations) -> None:
         self._online = online
         self._registrations = registrations
-        self._gateway = gateway
 
     @Operation(
         "GET",
@@ -140,7 +136,7 @@ class PaymentOperations:
         if line is None or line.payment.source is MoneySource.PROVIDER:
             return await self._online.refund(request, body)
         if body.ticket_number:
-            await check_refunded_ticket(self._gateway, access, body.ticket_number)
+            check_refunded_ticket(access, body.ticket_number)
         # What has not been refunded yet, less the refunds that are on their way.
         refundable_minor = line.held_minor - line.sending_minor
         amount_minor = body.amount_minor or refundable_minor

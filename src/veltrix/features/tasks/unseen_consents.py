@@ -16,7 +16,6 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.events.questions import YES_OR_NO, Question
-from veltrix.domain.rules_versions import Since
 from veltrix.features.invoices.update_repairs import UpdateRepair
 from veltrix.features.series.records import SeriesStore
 from veltrix.formats.encoding.encryption import PersonalData
@@ -57,7 +56,7 @@ class UnseenConsents:
             ports,
             retries,
             create_throttle,
-            since=Since.CONSENT_WORDINGS,
+            since=16,
         )
 
     async def _check(self, pause: Throttle) -> None:

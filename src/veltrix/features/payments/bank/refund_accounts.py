@@ -39,8 +39,6 @@ from veltrix.formats.formatting.email_addresses import same_email
 from veltrix.formats.formatting.name_matching import contains_name
 from veltrix.foundation.commands.buyers import BuyerContact, find_buyer, version_when_held
 from veltrix.foundation.commands.event_cache import EventCache
-from veltrix.foundation.commands.gateway import CommandGateway
-from veltrix.foundation.schemas.payment_methods import is_sepa
 from veltrix.foundation.schemas.personal_data import decrypt_payloads
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.ports.queries import Queries
@@ -143,7 +141,6 @@ class RefundAccounts:
         vault: Vault,
         clock: Clock,
         event_cache: EventCache,
-        gateway: CommandGateway,
         bookings: BookingLookup,
         accounts: RefundAccountStore,
         files: RefundFileStore,
@@ -152,7 +149,6 @@ class RefundAccounts:
         self._vault = vault
         self._clock = clock
         self._event_cache = event_cache
-        self._gateway = gateway
         self._bookings = bookings
         self._accounts = accounts
         self._files = files
@@ -267,18 +263,18 @@ class RefundAccounts:
             raise Problem("person_erased")
         routes = await self._routes_of(contact, registration, occurrences)
         paid_from = other_accounts(account, (route for route in routes if not route.bypasses_holder))
-        may_roll_back = await self._may_roll_back(registration)
         entered = EnteredAccount(
-            account, person.email, tuple(other.iban for other in paid_from), by_organizer, may_roll_back
+            account,
+            person.email,
+            tuple(other.iban for other in paid_from),
+            by_organizer,
+            in_registrations=False,
         )
         if not await self._accounts.save_entered(
             organizer, contact.order, contact.payload.key_id, entered, now_ms
         ):
             raise Problem("person_erased")
         await self._accounts.forget_returned(organizer, contact.order, account.iban)
-        if may_roll_back:
-            for other, _ in occurrences:
-                await self._accounts.save_for_registration(organizer, other, account, now_ms, entered=True)
         view = await self.view(registration, order)  # a file may have been made meanwhile
         if view.is_fixed and view.account != account:
             raise Problem("refund_in_file")
@@ -326,11 +322,6 @@ class RefundAccounts:
         order = next((payment.payer for payment in payments if payment.reference == reference), "")
         contact = await self.payer_of(registration, order)
         await self._accounts.save_paying(event.organizer, reference, contact.payload.key_id, transfer, now_ms)
-        if is_sepa(transfer.iban) and await self._may_roll_back(registration):
-            for other, _ in await self._bookings.occurrences_of(registration):
-                await self._accounts.save_for_registration(
-                    event.organizer, other, transfer.account, now_ms, entered=False
-                )
 
     async def routes(self, occurrences: Sequence[BookedOccurrence]) -> list[RefundRoute]:
         """Return a route for each payment of these registrations that would be refunded by bank transfer.
@@ -491,13 +482,6 @@ class RefundAccounts:
             payer._replace(returned_ibans=returned_by_order.get(payer.contact.order, frozenset()))
             for payer in payers
         ]
-
-    async def _may_roll_back(self, registration: Registration) -> bool:
-        """Whether a rollback to a release without the payment journal is still possible.
-
-        If so, accounts are also stored by registration, where that release reads them.
-        """
-        return False
 
 
 def transfer_lines(occurrence: BookedOccurrence) -> list[PaymentLine]:

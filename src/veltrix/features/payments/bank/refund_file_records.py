@@ -1,7 +1,4 @@
-"""Stores refund files: batches of refunds by bank transfer, which the organizer uploads to the bank.
-
-Release 0.7.0 reads these records too, and ignores the fields that it does not know.
-"""
+"""Stores refund files: batches of refunds by bank transfer, which the organizer uploads to the bank."""
 
 from __future__ import annotations
 
@@ -39,13 +36,13 @@ class FileState(StrEnum):
 class RefundFileEntry(msgspec.Struct):
     """One registration's share of one bank transfer.
 
-    Entries written by release 0.7.0 have no `payer`, `person` or `payments`.
+    A stored entry may lack `payer`, `person` and `payments`.
     """
 
     registration: str
     amount_minor: int
     money: str
-    """The reference of the payment to refund first. Only set under release 0.7.0's business rules."""
+    """The reference of the payment to refund first, in an entry that was stored without a reservation."""
     account: EncryptedAccount
     refused: bool = False
     """Whether recording the refund failed because the money had been refunded in another way."""

@@ -8,9 +8,6 @@ A file has an entry for each registration's share of a bank transfer. Each step 
 
 The new state is stored first, with a due time for background work. Command ids are derived from the file id,
 so any process can finish the step after a crash.
-
-Reserving needs business rules with the payment journal (`has_journal`), which those of release 0.7.0 lack.
-Entries created under those rules stay unreserved until their event's log partition is upgraded.
 """
 
 from __future__ import annotations
@@ -41,10 +38,6 @@ from veltrix.features.payments.bank.refund_file_records import (
     RefundFile,
     RefundFileEntry,
     RefundFileStore,
-)
-from veltrix.features.payments.bank.refund_files_legacy import (
-    limit_for_legacy_rules,
-    refunded_payment_reference,
 )
 from veltrix.features.payments.bank.refund_list import BankRefund, BankRefundList, RefundPart
 from veltrix.features.payments.bank.unconfirmed_refunds import UnconfirmedRefunds
@@ -206,7 +199,7 @@ class RefundFiles:
         return unreserved_minor >= entry.amount_minor or _refund_exists(file_id, entry, occurrence)
 
     async def schedule_unreserved_files(self) -> None:
-        """Schedule the files with unreserved entries, because new rules may be able to reserve them."""
+        """Schedule the files with unreserved entries, so that their money is set aside."""
         for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_SCANNED_MAX):
             for record in await self._store.pending_files(organizer):
                 if not all(entry.reserved for entry in record.value.entries):
@@ -228,10 +221,8 @@ class RefundFiles:
             yield lambda: not lock.lost
 
     async def _new_file(self, refunds: Sequence[BankRefund]) -> RefundFile:
-        events = {part.occurrence.event.id for refund in refunds for part in refund.parts}
-        has_journal = all([True for event in sorted(events)])
         entries = []
-        for number, refund in enumerate(refunds if has_journal else limit_for_legacy_rules(refunds), 1):
+        for number, refund in enumerate(refunds, 1):
             for part in refund.parts:
                 assert part.account is not None, "the caller has checked it"
                 registration = part.occurrence.registration
@@ -245,17 +236,17 @@ class RefundFiles:
                 entry = RefundFileEntry(
                     registration=registration.id,
                     amount_minor=part.amount_minor,
-                    money="" if has_journal else refunded_payment_reference(part),
+                    money="",
                     account=account,
                     listed=refund.registration.id,
                     event=registration.event,
-                    transfer=number if has_journal else 0,
+                    transfer=number,
                     payer=contact.order,
                     person=contact.person,
                     payments=tuple(route.line.payment.id for route in part.routes),
                 )
                 entries.append(entry)
-        return RefundFile(entries, draft=has_journal)
+        return RefundFile(entries, draft=True)
 
     async def _close(
         self, record: Record[RefundFile], state: FileState, final: FileState
@@ -301,10 +292,11 @@ class RefundFiles:
     async def _reserve(self, file_id: str, entry: RefundFileEntry) -> None:
         """Reserve an entry's amount if it is still available.
 
-        Entries from release 0.7.0, which have no `payer`, may include "undecided" money, for which the
-        organizer has not yet chosen between refund and fee.
+        An entry without a `payer` may include "undecided" money, for which the organizer has not yet chosen
+        between refund and fee.
         """
-        registration, event = occurrence = await self._occurrence(entry)
+        occurrence = await self._occurrence(entry)
+        registration = occurrence.registration
         entry_refund_id = _refund_id(file_id, entry)
         payment_lines = _refunded_payment_lines(entry, occurrence)
         if _refund_exists(file_id, entry, occurrence):
@@ -380,13 +372,12 @@ class RefundFiles:
         """Record a refund that was sent, but whose record was lost in a restore."""
         registration = part.occurrence.registration
         payments = tuple(route.line.payment.id for route in part.routes)
-        reference = ""
         command = RecordRefund(
             registration=registration.id,
             person=registration.person,
             amount_minor=part.amount_minor,
             source=MoneySource.TRANSFER,
-            reference=reference,
+            reference="",
             payments=payments,
             after_restore=True,
         )
@@ -395,7 +386,6 @@ class RefundFiles:
 
     async def _record_return(self, file_id: str, entry: RefundFileEntry) -> None:
         occurrence = await self._occurrence(entry)
-        partition = (await self._event_cache.find(occurrence.event.id)).partition
         await self._stop_using_account(file_id, entry, occurrence)
         command = _end_refund_command(
             file_id, entry, occurrence.registration, RefundStatus.FAILED, announced=False
@@ -437,9 +427,6 @@ class RefundFiles:
         assert registration is not None, "registrations are never removed"
         return BookedOccurrence(registration, (await self._event_cache.find(registration.event)).event)
 
-    async def _has_journal(self, event: str) -> bool:
-        return True
-
     async def _save(self, record: Record[RefundFile], file: RefundFile, due_ms: int) -> Record[RefundFile]:
         """Store the file. `due_ms` is when background work should resume it, or 0 if no work remains."""
         latest = record
@@ -472,7 +459,7 @@ def _refund_exists(file_id: str, entry: RefundFileEntry, occurrence: BookedOccur
 def _find_recorded_refund_id(file_id: str, entry: RefundFileEntry, occurrence: BookedOccurrence) -> str:
     """Return the refund id for an entry that was recorded without being reserved, or raise `Problem`.
 
-    The refund is found by its amount, because rules without the journal did not always store the reference.
+    The refund is found by its amount, because such a refund may lack the reference.
     """
     refunds = [
         refund
@@ -490,7 +477,7 @@ def _find_recorded_refund_id(file_id: str, entry: RefundFileEntry, occurrence: B
 
 
 def _refunded_payment_lines(entry: RefundFileEntry, occurrence: BookedOccurrence) -> list[PaymentLine]:
-    """Return the payments that the entry refunds. An entry of release 0.7.0 names none, and covers all."""
+    """Return the payments that the entry refunds. An entry that names none covers all."""
     return [
         line for line in transfer_lines(occurrence) if not entry.payments or line.payment.id in entry.payments
     ]

@@ -154,9 +154,6 @@ class StatementImporter:
         """
         async with self._locks.hold(scope.organizer, PAYMENTS_LOCK) as lock:
             statement_plan = await self._planner.plan(scope, statement.payments)
-            # Fail before any change if an event's version of the business rules is too old for imports.
-            for event in {match.current.event for plan in statement_plan.plans for match in plan.matches}:
-                await self._recorder.require_rules(event)
             events_by_id = await named_events(self._queries, scope, statement_plan.plans)
             reports = {
                 plan.payment.key: report_payment(plan, events_by_id, request.language, dry_run=dry_run)

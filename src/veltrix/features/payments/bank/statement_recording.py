@@ -53,12 +53,6 @@ class BankTransferRecorder:
         self._allocator = allocator
         self._refund_accounts = refund_accounts
 
-    async def require_rules(self, event: str) -> None:
-        """Raise `Problem` upgrade_in_progress unless bank statements can be imported for the event."""
-        partition = (await self._event_cache.find(event)).partition
-        # The empty command is not submitted. It only selects the required version of the business rules.
-        await self._submitter.gateway.require_rules_for(partition, QuestionPayment("", ""))
-
     async def find_event(self, event: str) -> Event:
         return (await self._event_cache.find(event)).event
 

@@ -55,7 +55,6 @@ from veltrix.features.payments.online.test_mode_provider import TEST_MODE_PROVID
 from veltrix.features.payments.online.throttle import Endpoint, ProviderThrottle
 from veltrix.features.payments.online.unaccounted import UnaccountedStore
 from veltrix.foundation.commands.event_cache import EventCache
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.jobs.due_work import (
     DueWork,
     Retries,
@@ -112,7 +111,6 @@ class OnlinePayments:
         payer_mails: PayerRefundMails,
         webhooks: RecordWebhooks,
         retries: Retries,
-        gateway: CommandGateway,
         rates: Mapping[str, RateLimit],
     ) -> None:
         self._rates = rates  # the rate limit of each provider
@@ -127,9 +125,9 @@ class OnlinePayments:
         self.failures = failures
         self._unaccounted = UnaccountedStore(ports.documents, ports.queries, links.signer, ports.entropy)
         submit, clock = purchases.submit, ports.clock
-        takeover = RefundTakeover(ports.queries, clock, submit, purchases.can_decide, self._unaccounted)
+        takeover = RefundTakeover(ports.queries, clock, submit, self._unaccounted)
         self._validity = CheckoutValidity(clock, event_cache, accounts, purchases)
-        self._disputes = Disputes(gateway, submit, webhooks)
+        self._disputes = Disputes(submit, webhooks)
         self.statements = ProviderStatements(
             ports, links.signer, event_cache, accounts, retries, self.wait_for_throttle
         )
@@ -423,9 +421,8 @@ class OnlinePayments:
         record = await self._poll_paid(record, account)
         registrations += await self.purchases.load_transferred(record.value)
         shares = await self.failures.shares.find_all(record.id, registrations, record.value.versions)
-        if record.value.needs_reversal and await reverse_test_payment(
-            record, shares, self.purchases, self.statements
-        ):
+        if record.value.needs_reversal:
+            await reverse_test_payment(record, shares, self.purchases, self.statements)
             return await self._store(record, replace(record.value, needs_reversal=False), now_ms)
         if (payment := await self._disputes.process(record, shares)) != record.value:
             return await self._store(record, payment, now_ms)

@@ -44,7 +44,6 @@ from veltrix.features.payments.online.webhook_monitor import PAYMENT_ID, Webhook
 from veltrix.features.payments.operations import check_refunded_ticket
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.actions import RegistrationOperations
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.records.store import Record
 from veltrix.foundation.schemas.registration_requests import TicketNumber
 from veltrix.foundation.schemas.registration_responses import format_timestamp
@@ -192,11 +191,9 @@ class OnlinePaymentOperations:
         payments: OnlinePayments,
         webhooks: WebhookMonitor,
         websites: WebsiteOperations,
-        gateway: CommandGateway,
         checks: AccountChecks,
     ) -> None:
         self._checks = checks
-        self._gateway = gateway
         self._queries = queries
         self._vault = vault
         self._clock = clock
@@ -376,7 +373,7 @@ class OnlinePaymentOperations:
                     raise Problem("key_reused")
                 return record, True
         if body.ticket_number:
-            await check_refunded_ticket(self._gateway, access, body.ticket_number)
+            check_refunded_ticket(access, body.ticket_number)
         # Refund no more than this registration still has of the payment, or than the provider can return.
         refundable_minor = min(share.unsent_minor, record.value.returnable_minor)
         amount_minor = refundable_minor if body.amount_minor is None else body.amount_minor

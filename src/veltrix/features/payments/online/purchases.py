@@ -22,7 +22,6 @@ from veltrix.domain.commands import ClosePayment, Command, OpenPayment, RecordPa
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.money.bookings import awaits_payment, is_held_until_paid, is_incomplete
 from veltrix.domain.orders.registration import MoneySource, OpenedPayment, Registration, RegistrationStatus
-from veltrix.domain.values import replace
 from veltrix.features.payments.online.records import COMMAND_TOPIC, PaymentRecord
 from veltrix.features.registrations.booked_occurrences import (
     BookedOccurrence,
@@ -208,11 +207,9 @@ class Purchases:
                 test_mode=record.value.in_test_mode,
                 moved=is_in_joint_mail or UNSET,  # suppresses the registration's own mail
                 payer=record.value.orders.get(registration.id, UNSET),
+                test=record.value.is_test or UNSET,
+                recovered=is_recovered or UNSET,
             )
-            if record.value.is_test:
-                command = replace(command, test=True)
-            if is_recovered:
-                command = replace(command, recovered=True)
             decided = await self.submit(record, command, _command_name("paid", record, registration.id))
             if decided is None:
                 return None
@@ -238,10 +235,6 @@ class Purchases:
         await self._commands.submit_named(
             cached_event, command, COMMAND_TOPIC, f"{payment_id}/lost/{registration.id}"
         )
-
-    async def can_decide(self, event: str, command: Command) -> bool:
-        """Whether the event's version of the business rules supports the command."""
-        return True
 
     async def submit(
         self, record: Record[PaymentRecord], command: Command, name: str

@@ -12,12 +12,12 @@ and 10 lower the price of the remaining tickets.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from veltrix.domain.accounts.account import MoneySource, Refund, RefundStatus
 from veltrix.domain.accounts.amounts import take_in_order
-from veltrix.domain.commands import Command, QuestionPayment
+from veltrix.domain.commands import QuestionPayment
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.statement import if_cancelled
 from veltrix.domain.values import replace
@@ -60,15 +60,7 @@ Shares = Mapping[str, PaymentShare]
 
 
 class RefundTakeover:
-    def __init__(
-        self,
-        queries: Queries,
-        clock: Clock,
-        submit: Submit,
-        can_decide: Callable[[str, Command], Awaitable[bool]],
-        unaccounted: UnaccountedStore,
-    ) -> None:
-        self._can_decide = can_decide
+    def __init__(self, queries: Queries, clock: Clock, submit: Submit, unaccounted: UnaccountedStore) -> None:
         self._queries = queries
         self._clock = clock
         self._submit = submit
@@ -255,7 +247,7 @@ class RefundTakeover:
         if refund.recorded:
             # `announced` suppresses the mail to the buyer.
             begin = replace(begin_command(draft, refund, registration), owed_only=False, announced=True)
-            if refund.is_external and await self._can_decide(event.id, replace(begin, external=True)):
+            if refund.is_external:
                 begin = replace(begin, external=True)
             if (decided := await self._submit(draft, begin, refund.id)) is None:
                 return False

@@ -22,8 +22,6 @@ from veltrix.domain.values import replace
 from veltrix.features.payments.online.records import OnlineRefund, PaymentRecord, Submit, payment_command_id
 from veltrix.features.payments.online.refund_commands import begin_command, end_command
 from veltrix.features.payments.online.shares import PaymentShare, PaymentShareLookup
-from veltrix.foundation.commands.event_cache import EventCache
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.records.bookings import RebookingRecord
 from veltrix.foundation.records.store import Record, RecordStore
 
@@ -32,15 +30,8 @@ class LegacyFailures:
     """Handles failed refunds that are missing from the registration's account."""
 
     def __init__(
-        self,
-        event_cache: EventCache,
-        gateway: CommandGateway,
-        shares: PaymentShareLookup,
-        rebookings: RecordStore[RebookingRecord],
-        submit: Submit,
+        self, shares: PaymentShareLookup, rebookings: RecordStore[RebookingRecord], submit: Submit
     ) -> None:
-        self._event_cache = event_cache
-        self._gateway = gateway
         self._shares = shares
         self._rebookings = rebookings
         self._submit = submit
@@ -62,7 +53,7 @@ class LegacyFailures:
     async def record_failure(
         self, record: Record[PaymentRecord], refund: OnlineRefund, share: PaymentShare, owed_minor: int
     ) -> bool:
-        """Record a failure in the registration's account without a mail, if the rules support that.
+        """Record a failure in the registration's account without a mail.
 
         This takes two commands: one begins the refund, and one ends it as failed. After a crash between them,
         the account lists the refund as being sent, and the next call completes it.

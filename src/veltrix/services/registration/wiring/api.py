@@ -634,7 +634,6 @@ def _online_payments(base: Foundation, features: Features) -> list[object]:
         payments,
         WebhookMonitor(base.ports.documents, base.ports.clock, base.stores.payments, base.meters),
         features.websites,
-        base.submitter.gateway,
         checks,
     )
     accounting = OnlineAccountingOperations(base.event_cache, payments)
@@ -644,7 +643,7 @@ def _online_payments(base: Foundation, features: Features) -> list[object]:
             base.ports.clock, base.settings, base.stores.payment_accounts, payments.test_cleanup
         ),
         online,
-        PaymentOperations(online, features.registrations.actions, base.submitter.gateway),
+        PaymentOperations(online, features.registrations.actions),
         accounting,
         OnlineAccountingExports(base.event_cache, base.isolation, accounting),
         ReconciliationOperations(

@@ -584,7 +584,7 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
     )
     shares = PaymentShareLookup(base.ports.queries, base.event_cache)
     rebookings = rebooking_records(base.ports.documents, base.signer, base.ports.entropy)
-    legacy = LegacyFailures(base.event_cache, base.submitter.gateway, shares, rebookings, purchases.submit)
+    legacy = LegacyFailures(shares, rebookings, purchases.submit)
     test_mode_cleanup = TestModeCleanup(
         records, base.stores.test_provider, purchases.submit, base.ports.clock
     )
@@ -602,7 +602,6 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
         mails.payers,
         base.record_webhooks,
         base.stores.retries,
-        base.submitter.gateway,
         base.settings.current.provider_rates,
     )
 

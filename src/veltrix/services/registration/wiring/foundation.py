@@ -203,30 +203,18 @@ class Billing:
         settings: LiveSettings,
         signer: Signer,
         event_cache: EventCache,
-        submitter: CommandSubmitter,
         system_commands: SystemCommands,
         retries: Retries,
         reactions: ReactionStore,
     ) -> None:
-        self.prefixes = InvoicePrefixOperations(
-            ports, signer, event_cache, submitter.gateway, system_commands
-        )
-        self.bills = Bills(OrderFinder(ports, signer, event_cache), submitter.gateway)
+        self.prefixes = InvoicePrefixOperations(ports, signer, event_cache, system_commands)
+        self.bills = Bills(OrderFinder(ports, signer, event_cache))
         self.reconciler = InvoiceReconciler(
-            ports, signer, submitter.gateway, system_commands, self.bills, self.prefixes, retries, reactions
+            ports, signer, system_commands, self.bills, self.prefixes, retries, reactions
         )
-        self.vat_corrections = VatCorrections(
-            signer, event_cache, submitter.gateway, system_commands, retries, reactions
-        )
+        self.vat_corrections = VatCorrections(signer, event_cache, system_commands, retries, reactions)
         self.cancelled_events = CancelledEvents(
-            ports,
-            signer,
-            event_cache,
-            submitter.gateway,
-            system_commands,
-            self.reconciler,
-            retries,
-            reactions,
+            ports, signer, event_cache, system_commands, retries, reactions
         )
 
 
@@ -351,7 +339,6 @@ class Foundation:
             self.settings,
             self.signer,
             self.event_cache,
-            self.submitter,
             self.system_commands,
             self.stores.retries,
             self.stores.reactions,
@@ -363,7 +350,6 @@ class Foundation:
             self.ports.vault,
             self.ports.clock,
             self.event_cache,
-            self.submitter.gateway,
             self.booked_occurrences,
             self.stores.refund_accounts,
             self.stores.refund_files,

@@ -20,22 +20,19 @@ from msgspec import UNSET
 from veltrix.domain.accounts.account import Dispute, MoneySource, Pot, RefundStatus
 from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.commands import RecordDispute
-from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.day_refunds import is_cancelled_midway
 from veltrix.domain.orders.registration import SEATED
 from veltrix.domain.statement import payable_minor, statement_of
 from veltrix.features.payments.online.records import PaymentRecord, Submit
 from veltrix.features.payments.online.shares import PaymentShare
 from veltrix.formats.encoding.change_webhooks import ChangeData, ChangeKind, PublicDispute
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.records.record_webhooks import RecordWebhooks
 from veltrix.foundation.records.store import Record
 from veltrix.ports.errors import Unavailable
 
 
 class Disputes:
-    def __init__(self, gateway: CommandGateway, submit: Submit, webhooks: RecordWebhooks) -> None:
-        self._gateway = gateway
+    def __init__(self, submit: Submit, webhooks: RecordWebhooks) -> None:
         self._submit = submit
         self._webhooks = webhooks
 
@@ -53,13 +50,8 @@ class Disputes:
         await self._queue_webhook(draft)
         payment = draft.value
         is_lost = payment.withdrawn_minor > 0 and not payment.has_open_dispute
-        # During an upgrade, some events may still be processed by a version that cannot record chargebacks.
-        partitions = {partition_of(share.event.id) for share in shares.values()}
-        if all([True for partition in partitions]):
-            await self._record_chargeback(draft, shares, is_lost=is_lost)
-            payment.has_unpaid_tickets = is_lost and any(map(_has_unpaid_tickets, shares.values()))
-        else:
-            payment.is_old_dispute, payment.has_unpaid_tickets = True, is_lost
+        await self._record_chargeback(draft, shares, is_lost=is_lost)
+        payment.has_unpaid_tickets = is_lost and any(map(_has_unpaid_tickets, shares.values()))
         return payment
 
     async def _queue_webhook(self, draft: Record[PaymentRecord]) -> None:
