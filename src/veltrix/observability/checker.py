@@ -206,10 +206,9 @@ class Checker:
                 )
 
     async def _was_decided_by_newest_rules(self, numbered: NumberedFact) -> bool:
-        """Return whether a fact was decided by the newest rules, which are adopted only when no older process
-        is left.
+        """Return whether a fact was decided by the newest rules, and was therefore planned by this release.
 
-        Older facts may have been planned by a release that notified fewer people.
+        The release that planned another fact may have notified fewer people.
         """
         decided = await self.queries.decision(numbered.command)
         return decided is None or decided[0].rules_version >= limits.NEWEST_RULES

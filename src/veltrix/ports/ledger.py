@@ -24,6 +24,10 @@ MOVING_TOPIC_PREFIX = "moving:"
 """The prefix of a `topic_id` that no log has. A ledger has it while its data is being moved, so that no
 process takes a partition."""
 
+NO_RULES_ADOPTED: Final = 1
+"""The `rules_version` in the head of a partition that has adopted no rules yet. The value is stored, and
+`ledger_ownership.sql` writes it too."""
+
 ADDON_WAITING: Final = "addon_waiting"
 """The row status of a waitlisted add-on whose main ticket has a seat."""
 
@@ -277,15 +281,7 @@ class Ledger(Protocol):
         """
         ...
 
-    async def due(
-        self,
-        partition: int,
-        before_ms: int,
-        limit: int,
-        *,
-        reminders: bool = True,
-        outlasting: bool = False,
-    ) -> list[DueItem]:
+    async def due(self, partition: int, before_ms: int, limit: int) -> list[DueItem]:
         """Return work that is due before `before_ms`, by time.
 
         The work consists of:
@@ -293,8 +289,8 @@ class Ledger(Protocol):
         - holds of registrations and add-ons that are past their deadline, and whose full duration has also
           passed since their commit, by the ledger's clock;
         - open or closed events that have ended;
-        - with `reminders`, the reminders of events that have not begun;
-        - with `outlasting`, holds with a later deadline whose event has ended, each listed before its event.
+        - the reminders of events that have not begun;
+        - holds with a later deadline whose event has ended, each listed before its event.
         """
         ...
 

@@ -259,7 +259,7 @@ class Queries(Protocol):
         """Return where these (event id, person) pairs occur, as a contact or a guest.
 
         Uncertain mentions are the events' registrations that may have an address without its hash: those
-        that were edited or transferred, and those of release 0.1 (rules 1 to 5).
+        that were edited or transferred, and those decided before `ALL_ADDRESSES_HASHED_SINCE`.
         """
         ...
 

@@ -17,6 +17,7 @@ from hypothesis import Phase, currently_in_test_context, note, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 from msgspec import UNSET
+from veltrix.domain.rules.legacy import limits as legacy_limits
 
 from tests.support.domain.naive import ModelEvent, ModelRegistration, ReferenceModel
 from tests.support.domain.naive_ticketing import TicketingReferenceModel, use_count, waiters
@@ -54,7 +55,6 @@ from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.facts import ADMITTED_AHEAD, Fact, FactKind
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.rules.legacy import limits as legacy_limits
 from veltrix.domain.state import EventState, PartitionState, evolve
 from veltrix.domain.values import replace
 from veltrix.domain.waitlist import addon_key

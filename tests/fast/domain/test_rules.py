@@ -12,6 +12,7 @@ earlier ones.
 from __future__ import annotations
 
 import pytest
+from veltrix.domain.rules.legacy import limits as legacy_limits
 
 from tests.support.domain.partition import (
     Partition,
@@ -40,7 +41,6 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import addressees
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.rules.legacy import limits as legacy_limits
 from veltrix.domain.values import replace
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from veltrix.adapters.etcd.assignment import parse_ranges
+from veltrix.domain.limits import BASE_RULES
 
 
 class Membership(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -12,11 +13,8 @@ class Membership(msgspec.Struct, frozen=True, omit_defaults=True):
 
     wants: str = ""
     """The log partitions that the member owns or waits for, as ranges such as "0-3,7"."""
-    rules: int = 2
-    """The newest version of the decision rules that the member supports.
-
-    Releases that predate this field support version 2.
-    """
+    rules: int = BASE_RULES
+    """The newest version of the decision rules that the member supports."""
     clock: int | None = None
     """How many seconds the member's clock is ahead of the database's clock."""
     slow: bool = False
@@ -24,7 +22,7 @@ class Membership(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @classmethod
     def decode(cls, value: bytes) -> Membership:
-        """Read a key's value. A member with an unknown format wants no partition."""
+        """Read a key's value. A member with an unknown format wants no partition and no newer rules."""
         try:
             return msgspec.json.decode(value, type=cls)
         except msgspec.DecodeError:

@@ -22,7 +22,7 @@ from veltrix.domain.outcomes import Decision, Outcome, split_keys
 from veltrix.domain.state import EventState, Person, Pool, RequiredKeys
 from veltrix.ports.errors import Fenced, Mismatch, Rejected
 from veltrix.ports.history import Seal
-from veltrix.ports.ledger import Changes, DueItem, LoadedState, PartitionHead, Term
+from veltrix.ports.ledger import NO_RULES_ADOPTED, Changes, DueItem, LoadedState, PartitionHead, Term
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.system import Clock
 
@@ -40,7 +40,7 @@ def _initial_head(
         owner,
         next_offset,
         log_time_ms=0,
-        rules_version=1,
+        rules_version=NO_RULES_ADOPTED,
         next_seq=1,
         relayed_seq=0,
         last_hash="",
@@ -167,21 +167,10 @@ class MemoryLedger(MemoryQueries):
 
     async def due_partitions(self, before_ms: int) -> list[int]:
         partitions = [head.partition for head in await self.heads()]
-        return [number for number in partitions if await self.due(number, before_ms, 1, outlasting=True)]
+        return [number for number in partitions if await self.due(number, before_ms, 1)]
 
-    async def due(
-        self,
-        partition: int,
-        before_ms: int,
-        limit: int,
-        *,
-        reminders: bool = True,
-        outlasting: bool = False,
-    ) -> list[DueItem]:
-        """Return the hold deadlines, event ends and reminders that are due before `before_ms`.
-
-        If `outlasting` is true, also return the holds whose event has ended before their deadline.
-        """
+    async def due(self, partition: int, before_ms: int, limit: int) -> list[DueItem]:
+        """Return the hold deadlines, event ends and reminders that are due before `before_ms`."""
         self._check_open()
         tables = self._tables
         now_ms = self._clock.now_ms()
@@ -198,9 +187,7 @@ class MemoryLedger(MemoryQueries):
             # A hold must be over both by the caller's clock and by the ledger's.
             if deadline < before_ms and hold_end_ms <= now_ms:
                 deadlines.append(DueItem(event.organizer, event.id, registration_id, hold_number, deadline))
-            elif (
-                outlasting and event.status in _ACTIVE_EVENT_STATUSES and event_end_ms < before_ms <= deadline
-            ):
+            elif event.status in _ACTIVE_EVENT_STATUSES and event_end_ms < before_ms <= deadline:
                 deadlines.append(
                     # One millisecond early, so that the hold sorts before the end of its event.
                     DueItem(event.organizer, event.id, registration_id, hold_number, event_end_ms - 1)
@@ -214,7 +201,7 @@ class MemoryLedger(MemoryQueries):
                 deadlines.append(
                     DueItem(event.organizer, event.id, registration="", hold_number=0, due_ms=ends_ms)
                 )
-            remind_ms = event.remind_ms() if reminders else None
+            remind_ms = event.remind_ms()
             if remind_ms is not None and remind_ms < before_ms < event.spec.last_start_ms():
                 deadlines.append(
                     DueItem(

@@ -19,6 +19,7 @@ from veltrix.adapters.memory.tables import Tables
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.history.address_hashes import ALL_ADDRESSES_HASHED_SINCE
 from veltrix.domain.orders.registration import (
     ACTIVE,
     Entry,
@@ -208,14 +209,17 @@ class MemoryQueries:
         self._check_open()
         tables = self._tables
         events = {event for event, _ in people}
-        # Edited and transferred registrations, and those from before rules version 6, may contain
-        # addresses that have no hash.
+        # Edited and transferred registrations, and those decided by early rules, may contain addresses
+        # that have no hash.
         found = {
             Mention(decision.event, decision.subject, is_certain=False)
             for partition in tables.partitions.values()
             for decision in partition.decisions
             if decision.event in events
-            and (decision.kind in ("change_answers", "transfer") or decision.rules_version < 6)
+            and (
+                decision.kind in ("change_answers", "transfer")
+                or decision.rules_version < ALL_ADDRESSES_HASHED_SINCE
+            )
         }
         for event, person in people:
             subjects = [decision.subject for decision in tables.decisions_by_person.get((event, person), ())]

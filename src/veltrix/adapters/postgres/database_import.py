@@ -15,7 +15,7 @@ from veltrix.adapters.postgres.errors import port_error
 from veltrix.adapters.postgres.migrator import pending_changes
 from veltrix.adapters.postgres.settings import PostgresSettings
 from veltrix.ports.errors import Mismatch, PortError
-from veltrix.ports.ledger import MOVING_TOPIC_PREFIX, PartitionHead
+from veltrix.ports.ledger import MOVING_TOPIC_PREFIX, NO_RULES_ADOPTED, PartitionHead
 from veltrix.ports.notification.notices import NoticeStatus
 
 Rows = list[tuple[Any, ...]]
@@ -142,9 +142,10 @@ class DatabaseImport:
 
     async def mark(self, source: str, log_partitions: int) -> None:
         """Record where the data comes from, so that no process takes a partition meanwhile."""
+        topic_id = MOVING_TOPIC_PREFIX + source
         rows = [
-            # An empty partition: term (0, 0), offset 0, log time 0, rules version 1, next fact 1.
-            (partition, 0, 0, _OWNER, 0, 0, 1, 1, 0, "", MOVING_TOPIC_PREFIX + source, log_partitions, "")
+            # An empty partition: term (0, 0), offset 0, log time 0, next fact 1.
+            (partition, 0, 0, _OWNER, 0, 0, NO_RULES_ADOPTED, 1, 0, "", topic_id, log_partitions, "")
             for partition in range(log_partitions)
         ]
         async with self._connection.transaction():

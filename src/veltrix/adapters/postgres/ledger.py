@@ -76,7 +76,7 @@ WHERE r.status = '{status}' AND r.partition = $1 AND r.hold_deadline_ms < $2 AND
 UNION ALL
 SELECT e.organizer, e.id, r.id, r.hold_number, e.ends_ms - 1, false
 FROM ledger.events e JOIN ledger.registrations r ON r.event = e.id
-WHERE $6 AND e.status IN ('open', 'closed') AND e.partition = $1 AND e.ends_ms < $2
+WHERE e.status IN ('open', 'closed') AND e.partition = $1 AND e.ends_ms < $2
     AND r.status = '{status}' AND r.partition = $1 AND r.hold_deadline_ms >= $2
 """
     for status in ("held", "confirmed")
@@ -99,7 +99,7 @@ SELECT organizer, id, '', 0, ends_ms, false FROM ledger.events
 WHERE status IN ('open', 'closed') AND partition = $1 AND ends_ms < $2
 UNION ALL
 SELECT organizer, id, '', 0, remind_ms, true FROM ledger.events
-WHERE $5 AND remind_ms IS NOT NULL AND partition = $1 AND remind_ms < $2 AND starts_ms > $2
+WHERE remind_ms IS NOT NULL AND partition = $1 AND remind_ms < $2 AND starts_ms > $2
 ORDER BY due_ms, 2, 3 LIMIT $4
 """
 """The query for due work: expired holds, events that have ended, and reminders.
@@ -111,8 +111,6 @@ item is a reminder. The parameters are:
 - $2: the time before which work is due.
 - $3: the current time, or NULL to use the server's clock.
 - $4: the maximum number of rows.
-- $5: whether to include reminders.
-- $6: whether to include holds that outlast their event.
 """
 _DUE_PARTITIONS: Final = """
 SELECT partition FROM ledger.partitions p WHERE $1 > least(
@@ -244,20 +242,9 @@ class PostgresLedger(PostgresQueries):
     async def due_partitions(self, before_ms: int) -> list[int]:
         return [partition for (partition,) in await self._rows(_DUE_PARTITIONS, before_ms)]
 
-    async def due(
-        self,
-        partition: int,
-        before_ms: int,
-        limit: int,
-        *,
-        reminders: bool = True,
-        outlasting: bool = False,
-    ) -> list[DueItem]:
-        """Return the hold deadlines, event ends and reminders that are due before `before_ms`.
-
-        If `outlasting` is true, also return the holds whose event has ended before their deadline.
-        """
-        values = (partition, before_ms, self._now_ms(), limit, reminders, outlasting)
+    async def due(self, partition: int, before_ms: int, limit: int) -> list[DueItem]:
+        """Return the hold deadlines, event ends and reminders that are due before `before_ms`."""
+        values = (partition, before_ms, self._now_ms(), limit)
         return [DueItem(*row) for row in await self._rows(_DUE, *values)]
 
     async def now_ms(self) -> int:

@@ -30,6 +30,7 @@ from veltrix.adapters.sql.event_selection import EventSelection
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.history.address_hashes import ALL_ADDRESSES_HASHED_SINCE
 from veltrix.domain.orders.registration import Entry, Registration, RegistrationStatus, listed_draw_entries
 from veltrix.domain.outcomes import Decision
 from veltrix.formats.encoding.wire import PENDING_DRAW, decode_fact
@@ -99,14 +100,15 @@ WITH RECURSIVE names (name) AS (
 SELECT name FROM names WHERE name IS NOT NULL ORDER BY name COLLATE "C" LIMIT $1
 """
 # The registrations that may mention the given people. The last column is true if the person is known to be a
-# contact or guest. It is false for registrations that were edited, transferred or decided before rules
-# version 6, which may have unhashed addresses.
-_MENTIONS: Final = """
+# contact or guest. It is false for registrations that were edited, transferred or decided by early rules,
+# which may have unhashed addresses.
+_MENTIONS: Final = f"""
 WITH people AS (SELECT * FROM unnest($1::text[], $2::text[]) AS pairs (event, person))
 SELECT event, subject, true FROM ledger.decisions WHERE person = ANY($2) AND (event, person) IN (TABLE people)
 UNION SELECT event, registration, true FROM ledger.guests WHERE (event, person) IN (TABLE people)
 UNION SELECT event, subject, false FROM ledger.decisions
-WHERE event = ANY($1) AND (kind IN ('change_answers', 'transfer') OR rules_version < 6)
+WHERE event = ANY($1)
+    AND (kind IN ('change_answers', 'transfer') OR rules_version < {ALL_ADDRESSES_HASHED_SINCE})
 """
 _FACTS: Final = "SELECT data FROM ledger.facts WHERE partition = $1 AND seq > $2 ORDER BY seq LIMIT $3"
 _DECISIONS: Final = f"""

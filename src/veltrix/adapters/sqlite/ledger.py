@@ -47,7 +47,7 @@ from veltrix.domain.state import RequiredKeys
 from veltrix.formats.encoding.wire import PENDING_DRAW
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
 from veltrix.ports.history import Seal
-from veltrix.ports.ledger import Changes, DueItem, LoadedState, PartitionHead, Term
+from veltrix.ports.ledger import NO_RULES_ADOPTED, Changes, DueItem, LoadedState, PartitionHead, Term
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.system import Clock
 
@@ -63,10 +63,10 @@ RETURNING {HEAD_COLUMNS}
 _INSERT_PARTITION: Final = f"""
 INSERT INTO partitions (partition, epoch, revision, owner, next_offset, log_time_ms, rules_version, next_seq,
                         relayed_seq, last_hash, topic_id, log_partitions)
-VALUES (?5, ?1, ?2, ?3, 0, 0, 1, 1, 0, '', ?6, ?4)
+VALUES (?5, ?1, ?2, ?3, 0, 0, {NO_RULES_ADOPTED}, 1, 0, '', ?6, ?4)
 RETURNING {HEAD_COLUMNS}
 """
-"""Creates a head at offset 0, under version 1 of the business rules, without any facts."""
+"""Creates a head at offset 0, without any facts."""
 _REBIND: Final = f"""
 UPDATE partitions SET epoch = ?1, revision = ?2, owner = ?3, log_partitions = ?4, topic_id = ?6,
     last_hash = CASE WHEN topic_id = ?6 AND next_offset >= ?7 THEN last_hash ELSE '' END,
@@ -78,7 +78,7 @@ RETURNING {HEAD_COLUMNS}
 """
 """Like `_TAKE_OVER`, but also moves the head to the start of a new log, unless it is in that log already."""
 _NEXT_OFFSET: Final = "SELECT next_offset FROM partitions WHERE partition = ?"
-_INSERT_PARTITION_AT_OFFSET: Final = _INSERT_PARTITION.replace("?3, 0, 0, 1, 1, 0", "?3, ?7, 0, 1, 1, 0")
+_INSERT_PARTITION_AT_OFFSET: Final = _INSERT_PARTITION.replace("?3, 0,", "?3, ?7,")
 """Like `_INSERT_PARTITION`, but `next_offset` is ?7 instead of 0."""
 # A decision's id has the partition in its high bits and the log offset in its low bits (`NUMBER_MASK`).
 _ERASURES: Final = """
@@ -95,8 +95,8 @@ _ADD_PUBLISHED: Final = "INSERT INTO published VALUES (?, ?) ON CONFLICT DO NOTH
 # and `hold_ends_ms`, its end on a clock that cannot jump (see `_steady_ms`).
 #
 # The parameters of `_EXPIRED_HOLDS` and `_DUE`:
-#   ?1  the partition      ?3  the steady clock's time    ?5  whether to include reminders
-#   ?2  the cutoff time    ?4  the row limit              ?6  whether to include the holds of ended events
+#   ?1  the partition      ?3  the steady clock's time
+#   ?2  the cutoff time    ?4  the row limit
 # The holds of an ended event are due at `ends_ms - 1`, so that they sort before the event's own end.
 #
 # A confirmed registration has a deadline while one of its add-ons is held. Each status has a partial index.
@@ -108,7 +108,7 @@ WHERE r.status = '{status}' AND r.partition = ?1 AND r.hold_deadline_ms < ?2 AND
 UNION ALL
 SELECT e.organizer, e.id, r.id, r.hold_number, e.ends_ms - 1, 0
 FROM events e CROSS JOIN registrations r ON +r.event = e.id  -- start from the few ended events
-WHERE ?6 AND e.status IN ('open', 'closed') AND e.partition = ?1 AND e.ends_ms < ?2
+WHERE e.status IN ('open', 'closed') AND e.partition = ?1 AND e.ends_ms < ?2
     AND r.status = '{status}' AND r.partition = ?1 AND r.hold_deadline_ms >= ?2
 """
     for status in ("held", "confirmed")
@@ -126,7 +126,7 @@ SELECT organizer, id, '', 0, ends_ms, 0 FROM events
 WHERE status IN ('open', 'closed') AND partition = ?1 AND ends_ms < ?2
 UNION ALL
 SELECT organizer, id, '', 0, remind_ms, 1 FROM events
-WHERE ?5 AND remind_ms IS NOT NULL AND partition = ?1 AND remind_ms < ?2 AND starts_ms > ?2
+WHERE remind_ms IS NOT NULL AND partition = ?1 AND remind_ms < ?2 AND starts_ms > ?2
 ORDER BY due_ms, 2, 3 LIMIT ?4
 """
 """Selects rows of `DueItem`: (organizer, event, registration, hold number, due time, is a reminder)."""
@@ -301,20 +301,9 @@ class SqliteLedger(SqliteQueries):
         """Return all partitions, because asking each of them needs no round trip."""
         return [head.partition for head in await self.heads()]
 
-    async def due(
-        self,
-        partition: int,
-        before_ms: int,
-        limit: int,
-        *,
-        reminders: bool = True,
-        outlasting: bool = False,
-    ) -> list[DueItem]:
-        """Return the hold deadlines, event ends and reminders that are due before `before_ms`.
-
-        If `outlasting` is true, also return the holds whose event has ended before their deadline.
-        """
-        values = (partition, before_ms, self._steady_ms(), limit, reminders, outlasting)
+    async def due(self, partition: int, before_ms: int, limit: int) -> list[DueItem]:
+        """Return the hold deadlines, event ends and reminders that are due before `before_ms`."""
+        values = (partition, before_ms, self._steady_ms(), limit)
         with self._snapshots.read() as connection:
             rows = connection.execute(_DUE, values).fetchall()
         return [

@@ -47,6 +47,7 @@ from veltrix.adapters.sqlite.waitlist_counts import WaitlistCounts
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.history.address_hashes import ALL_ADDRESSES_HASHED_SINCE
 from veltrix.domain.orders.registration import Entry, Registration, listed_draw_entries
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.slots.timetable import pool_capacities
@@ -142,8 +143,8 @@ WITH RECURSIVE names (name) AS (
 SELECT name FROM names WHERE name IS NOT NULL ORDER BY name LIMIT ?
 """
 # The registrations that may mention the given people. The last column is true if the person is known to be a
-# contact or guest. It is false for registrations that were edited, transferred or decided before rules
-# version 6, which may have unhashed addresses.
+# contact or guest. It is false for registrations that were edited, transferred or decided by early rules,
+# which may have unhashed addresses.
 _MENTIONS: Final = f"""
 WITH people AS (SELECT value ->> 0 AS event, value ->> 1 AS person FROM json_each(?1))
 SELECT event, subject, true FROM decisions
@@ -151,7 +152,8 @@ WHERE id IN ({by_people_query("SELECT person AS lookup_key FROM people", blocks=
     AND (event, person) IN people
 UNION SELECT event, registration, true FROM people CROSS JOIN guests USING (event, person)
 UNION SELECT event, subject, false FROM decisions
-WHERE event IN (SELECT event FROM people) AND (kind IN ('change_answers', 'transfer') OR rules_version < 6)
+WHERE event IN (SELECT event FROM people)
+    AND (kind IN ('change_answers', 'transfer') OR rules_version < {ALL_ADDRESSES_HASHED_SINCE})
 """
 _FACTS: Final = "SELECT data FROM facts WHERE id > ? AND id <= ? ORDER BY id LIMIT ?"
 _DECISIONS: Final = f"SELECT {DECISION_COLUMNS} FROM decisions WHERE id BETWEEN ? AND ? ORDER BY id LIMIT ?"

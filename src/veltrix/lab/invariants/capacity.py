@@ -113,8 +113,6 @@ class _EventModel:
     codes: CodeUses = field(default_factory=CodeUses)
     transferred: _Need = field(default_factory=dict)
     """The seats that the latest ticket transfer released for its recipient."""
-    rules_version: int = 1
-    """The version of the business rules at the last fact."""
 
     def change_event(self, event: Event) -> None:
         """Apply a new version of the event."""
@@ -188,13 +186,11 @@ class CapacityModel:
     def __init__(self) -> None:
         self.models: dict[str, _EventModel] = {}
         self.now_ms = 0
-        self.rules_version = 1
 
     def read(self, numbered: NumberedFact, command: Envelope | None = None) -> Iterator[str]:
         """Apply a fact of the command's decision, and report what is wrong with the fact."""
         fact, where = numbered.fact, f"fact {numbered.partition}-{numbered.seq}"
         self.now_ms = numbered.log_time_ms
-        self.rules_version = fact.rules_version or self.rules_version
         if fact.event_after is not None:
             yield from self._apply_event_change(fact.event_after, where)
             return
@@ -205,11 +201,9 @@ class CapacityModel:
         if model is None:
             yield f"{where}: event {fact.event} has no earlier fact"
             return
-        model.rules_version = self.rules_version
         before = model.registrations.get(registration.id)
         spec = model.event.spec
-        # Older rules may give places in a cancelled or past time, and a transferred ticket had its place
-        # before.
+        # A transferred ticket had its place before, so its time may be cancelled or past.
         checks_ticket_times = fact.kind is not FactKind.REGISTRATION_RECEIVED
         is_chosen = _is_chosen(model, command, before, registration) and not model.has_waiting_entries(
             self.now_ms
@@ -589,10 +583,10 @@ def _can_be_promoted(model: _EventModel, waiter: _Waiter) -> bool:
 def _is_blocked_by_earlier_party(model: _EventModel, waiter: _Waiter) -> bool:
     """Return whether, on a strict waitlist, an earlier party has a claim to one of the waiter's pools.
 
-    From `Since.WAITLIST_BY_POOL` on, a party claims only the pools that have too few seats for it.
+    A party claims only the pools that have too few seats for it.
     """
     return _is_strict(model) and any(
-        other.arrival < waiter.arrival and (_shares_insufficient_pool(model, other.need, waiter.need))
+        other.arrival < waiter.arrival and _shares_insufficient_pool(model, other.need, waiter.need)
         for other in model.waiting.values()
     )
 

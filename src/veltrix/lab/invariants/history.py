@@ -146,8 +146,6 @@ class EventRules:
     """Whether orders are first held, and can expire."""
     exclusive: bool = False
     """Whether only this run changed the event, so that the history explains every change."""
-    blocks_only_insufficient_pools: bool = True
-    """Whether, on a strict waitlist, a party blocks only the pools that have too few seats for it."""
 
 
 @dataclass(frozen=True, slots=True)

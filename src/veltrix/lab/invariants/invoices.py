@@ -2,23 +2,19 @@
 
 The checks replay the facts of a test run and yield a message per violation. An order is all that one buyer is
 charged for, and may span several registrations, such as the occurrences of a course.
-
-The "old rules" are versions 10 and earlier of the business rules. They stored no `account` on a registration,
-and split an invoice when a ticket was transferred. `Invoice.received` marks the recipient's part.
 """
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 
 from msgspec import UNSET
 
 from veltrix.domain.accounts.account import Account, Pot
-from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.history.accounts import account_of
-from veltrix.domain.money.invoicing import other_lines, spans_other_registrations, transferred_ticket_numbers
 from veltrix.domain.orders.registration import SEATED, Invoice, InvoiceLine, Registration, RegistrationStatus
 from veltrix.domain.rules.billing import (
     has_shared_invoice,
@@ -41,9 +37,7 @@ def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
         if registration is None or not registration.invoices:
             continue
         where = f"fact {numbered.partition}-{numbered.seq} ({fact.kind}) of {registration.id}"
-        # A registration may begin with its part of a split invoice, which does not count as newly issued.
-        received_part = tuple(invoice for invoice in registration.invoices[:1] if invoice.received)
-        earlier_invoices = issued.get(registration.id, received_part)
+        earlier_invoices = issued.get(registration.id, ())
         if registration.invoices[: len(earlier_invoices)] != earlier_invoices:
             yield f"{where}: an invoice changed"
         for invoice in registration.invoices[len(earlier_invoices) :]:
@@ -54,16 +48,8 @@ def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
         if len(registration.invoices) > len(earlier_invoices):
             for violation in _unsold_tickets(registration, earlier_invoices):
                 yield f"{where}: {violation}"
-        if registration.account is not UNSET:
-            for violation in _wrong_order_sums(registration, registration.account):
-                yield f"{where}: {violation}"
-            continue
-        # An invoice for several registrations is corrected later; `check_shared_invoices` checks it.
-        is_shared = spans_other_registrations(registration.invoices[-1], registration)
-        awaits_correction = is_shared and len(registration.invoices) == len(earlier_invoices)
-        if events[fact.event].status is not EventStatus.CANCELLED and not awaits_correction:
-            for violation in _wrong_sum(registration):
-                yield f"{where}: {violation}"
+        for violation in _wrong_order_sums(registration, account_of(events[fact.event].spec, registration)):
+            yield f"{where}: {violation}"
 
 
 def check_order_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
@@ -74,15 +60,13 @@ def check_order_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
             events[fact.event] = fact.event_after
         if fact.registration is not None:
             registrations[fact.registration.id] = fact.registration
-    charged, invoiced, checkable_orders = Counter[str](), Counter[str](), set[str]()
+    charged, invoiced = Counter[str](), Counter[str]()
     for registration in registrations.values():
         for charge in account_of(events[registration.event].spec, registration).charges:
             charged[charge.order] += charge.amount_minor
         for order in invoiced_orders(registration):
             invoiced[order] += _balance_minor(invoices_of(registration, order))
-            if registration.account is not UNSET and not _was_split(registration):
-                checkable_orders.add(order)
-    for order in sorted(checkable_orders):
+    for order in sorted(invoiced):
         if invoiced[order] != charged[order]:
             yield f"{order}: its invoices add up to {invoiced[order]}, and it is charged {charged[order]}"
 
@@ -111,8 +95,6 @@ def missing_invoices(registrations: Collection[Registration]) -> Iterator[str]:
 
 def _wrong_order_sums(registration: Registration, account: Account) -> Iterator[str]:
     """Check that invoices limited to this registration match its charges after every decision."""
-    if _was_split(registration):
-        return
     for order in invoiced_orders(registration):
         documents = invoices_of(registration, order)
         invoiced_minor = _balance_minor(documents)
@@ -124,50 +106,6 @@ def _wrong_order_sums(registration: Registration, account: Account) -> Iterator[
 def _balance_minor(documents: Iterable[Invoice]) -> int:
     """Return the invoices minus the credit notes. A document that `cancels` another is a credit note."""
     return sum((-1 if document.cancels else 1) * document.total_minor() for document in documents)
-
-
-def _was_split(registration: Registration) -> bool:
-    """Whether old rules may have divided an invoice between this registration and another one."""
-    legacy_invoices = [invoice for invoice in registration.invoices or () if invoice.order is UNSET]
-    return any(invoice.received or transferred_ticket_numbers(registration) for invoice in legacy_invoices)
-
-
-def check_shared_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
-    """Compare each booking's invoices under old rules with its registrations' cost, at the end of a run.
-
-    Cancelled events cost nothing.
-    """
-    bookings, cancelled = defaultdict[str, dict[str, Registration]](dict), set[str]()
-    for fact in (numbered.fact for numbered in facts):
-        if fact.event_after is not None and fact.event_after.status is EventStatus.CANCELLED:
-            cancelled.add(fact.event)
-        if fact.registration is not None and fact.registration.booking is not UNSET:
-            bookings[fact.registration.booking][fact.registration.id] = fact.registration
-    for booking, registrations in bookings.items():
-        if any(registration.account is not UNSET for registration in registrations.values()):
-            continue
-        if not any(
-            other_lines(invoice, registration)
-            for registration in registrations.values()
-            for invoice in registration.invoices or ()
-        ):
-            continue
-        issued = [
-            invoice for registration in registrations.values() for invoice in registration.invoices or ()
-        ]
-        invoiced_minor = _balance_minor(issued)
-        costs = [
-            (0 if registration.event in cancelled else registration.total_minor(), _paid_minor(registration))
-            for registration in registrations.values()
-        ]
-        min_minor = sum(cost for cost, _ in costs)
-        max_minor = sum(max(cost, paid) for cost, paid in costs)
-        if not min_minor <= invoiced_minor <= max_minor:
-            yield f"{booking}: its invoices add up to {invoiced_minor}, and not to {min_minor} to {max_minor}"
-
-
-def _paid_minor(registration: Registration) -> int:
-    return 0 if registration.payment is UNSET else registration.payment.paid_minor
 
 
 def _unsold_tickets(registration: Registration, earlier_invoices: tuple[Invoice, ...]) -> Iterator[str]:
@@ -195,20 +133,3 @@ def _current_lines(documents: tuple[Invoice, ...]) -> tuple[InvoiceLine, ...]:
     if not documents or documents[-1].cancels:
         return ()
     return documents[-1].lines
-
-
-def _wrong_sum(registration: Registration) -> Iterator[str]:
-    """Report an invoiced total that is below the price, or above both the price and the amount paid."""
-    if any(ticket.passed_on for ticket in registration.items):
-        return  # transferred tickets stay on the invoice, but count in another registration
-    ticket_numbers = {ticket.number for ticket in registration.items}
-    invoiced_minor = sum(
-        (-1 if invoice.cancels else 1) * line.price_minor * len(line.ticket_numbers)
-        for invoice in registration.invoices or ()
-        for line in invoice.lines
-        if line.ticket_numbers[0] in ticket_numbers
-    )
-    total_minor = registration.total_minor()
-    paid_minor = _paid_minor(registration)
-    if not total_minor <= invoiced_minor <= max(total_minor, paid_minor):
-        yield f"its invoices add up to {invoiced_minor}; it costs {total_minor}, and {paid_minor} is paid"

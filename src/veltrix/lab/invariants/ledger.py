@@ -14,8 +14,9 @@ from typing import Final
 
 from veltrix.domain.commands import KIND_OF, AdoptRules, ContinuePromotions, CorrectTime
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.limits import BASE_RULES
 from veltrix.domain.outcomes import Decision, Outcome
-from veltrix.ports.ledger import PartitionHead, Term
+from veltrix.ports.ledger import NO_RULES_ADOPTED, PartitionHead, Term
 
 _ADOPT_RULES: Final = KIND_OF[AdoptRules]
 _CONTINUE_PROMOTIONS: Final = KIND_OF[ContinuePromotions]
@@ -86,17 +87,29 @@ def check_log_time(records: PartitionRecords) -> Iterator[str]:
 
 
 def check_rules_versions(records: PartitionRecords) -> Iterator[str]:
-    """Check that the rules version changes only directly after an accepted `AdoptRules` command."""
-    version = None
-    adopting = False
+    """Check that each decision has the rules version in force, and that only `AdoptRules` changes it.
+
+    A partition without supported rules is new, or has only sealed history. It decides by `BASE_RULES`, which
+    any command adopts, unless `AdoptRules` comes first: that decision has the version that it adopts.
+    """
+    adoptions = {
+        numbered.offset: numbered.fact.rules_version
+        for numbered in records.facts
+        if numbered.fact.rules_version is not None
+    }
+    version = NO_RULES_ADOPTED
     for decision in records.decisions:
-        if version is not None and decision.rules_version != version and not adopting:
-            yield (
-                f"partition {records.partition} offset {decision.offset}: decided by rules "
-                f"{decision.rules_version} after {version}, and no command says so"
-            )
-        version = decision.rules_version
-        adopting = decision.kind == _ADOPT_RULES and decision.outcome is Outcome.ACCEPTED
+        where = f"partition {records.partition} offset {decision.offset}"
+        adopted = adoptions.get(decision.offset)
+        is_first = version < BASE_RULES and decision.rules_version >= BASE_RULES
+        expected = (adopted or BASE_RULES) if is_first else version
+        if decision.rules_version != expected:
+            yield f"{where}: decided by rules {decision.rules_version}, while {expected} are in force"
+        if adopted is None:
+            continue
+        if decision.kind != _ADOPT_RULES and not (is_first and adopted == BASE_RULES):
+            yield f"{where}: adopts rules {adopted} after {version}, and no command says so"
+        version = adopted
 
 
 def check_fact_sequence(records: PartitionRecords) -> Iterator[str]:
@@ -172,8 +185,7 @@ class LedgerMonitor:
                 yield f"{where}: the term went back from {before.term} to {head.term}"
             elif head.term == before.term and head.owner != before.owner:
                 yield f"{where}: {before.owner} and {head.owner} are owners under one term, {head.term}"
-            names = ["next_offset", "next_seq", "relayed_seq"]
-            for name in names:
+            for name in ("next_offset", "next_seq", "relayed_seq"):
                 old, new = getattr(before, name), getattr(head, name)
                 if new < old:
                     yield f"{where}: {name} went back from {old} to {new}"

@@ -60,9 +60,8 @@ class _Model:
     def must_wait_behind(self, need: Counter[str]) -> bool:
         """Return whether earlier parties have priority.
 
-        On a strict waitlist, a party has priority if it waits for one of these pools. The event's rules may
-        restrict this to pools that have too few seats for that party. On other waitlists, any waiting party
-        that fits has priority.
+        On a strict waitlist, a party has priority if one of these pools has too few seats for that party. On
+        other waitlists, any waiting party that fits has priority.
         """
         for waiting_need, party_count in self.waiting_by_need.items():
             if not party_count:
@@ -70,10 +69,7 @@ class _Model:
             if not self.rules.strict:
                 if all(self.free[pool] >= seats for pool, seats in waiting_need):
                     return True
-            elif any(
-                pool in need and (self.free[pool] < seats or not self.rules.blocks_only_insufficient_pools)
-                for pool, seats in waiting_need
-            ):
+            elif any(pool in need and self.free[pool] < seats for pool, seats in waiting_need):
                 return True
         return False
 

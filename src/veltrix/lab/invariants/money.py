@@ -23,10 +23,6 @@ from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.orders.registration import SEATED, Registration, Source
 
-NEARLY_PAID_RULES_VERSION: Final = 6
-"""The first version of the business rules in which a nearly paid registration does not expire, and unpaid
-tickets can be transferred.
-"""
 _NEARLY_PAID_SHARE: Final = 0.9
 
 
@@ -34,7 +30,6 @@ _NEARLY_PAID_SHARE: Final = 0.9
 class _ReplayState:
     """The latest state of each event and registration, rebuilt from the facts."""
 
-    rules_version: int = 1
     events: dict[str, EventSpec] = field(default_factory=dict)
     registrations: dict[str, Registration] = field(default_factory=dict)
 
@@ -51,7 +46,6 @@ def check_money(facts: Iterable[NumberedFact], recorded: Mapping[int, int]) -> I
         for numbered in decision_facts:
             fact = numbered.fact
             after = numbered.fact.registration
-            state.rules_version = fact.rules_version or state.rules_version
             if fact.event_after is not None:
                 state.events[fact.event] = fact.event_after.spec
             if after is None or fact.kind is FactKind.REGISTRATION_REFUSED:
@@ -71,26 +65,18 @@ def check_money(facts: Iterable[NumberedFact], recorded: Mapping[int, int]) -> I
                 f"the decision at {decision_facts[0].partition}/{offset} recorded {recorded.get(offset, 0)}, "
                 f"and people have {change_minor} more"
             )
-        if state.rules_version >= NEARLY_PAID_RULES_VERSION:
-            yield from _check_transfer_owners([numbered.fact for numbered in decision_facts])
+        yield from _check_transfer_owners([numbered.fact for numbered in decision_facts])
 
 
 def check_cancelled_events(facts: Iterable[NumberedFact]) -> Iterator[str]:
-    """Report unpaid charges left on cancelled events at the end of a run.
-
-    Partitions whose business rules predate the accounting journal are exempt.
-    """
-    rules_versions, cancelled = dict[int, int](), dict[str, EventSpec]()
-    registrations: dict[str, tuple[int, Registration]] = {}
-    for numbered in facts:
-        fact = numbered.fact
-        if fact.rules_version:
-            rules_versions[numbered.partition] = fact.rules_version
+    """Report unpaid charges left on cancelled events at the end of a run."""
+    cancelled, registrations = dict[str, EventSpec](), dict[str, Registration]()
+    for fact in (numbered.fact for numbered in facts):
         if fact.event_after is not None and fact.event_after.status is EventStatus.CANCELLED:
             cancelled[fact.event] = fact.event_after.spec
         if fact.registration is not None:
-            registrations[fact.registration.id] = numbered.partition, fact.registration
-    for partition, registration in registrations.values():
+            registrations[fact.registration.id] = fact.registration
+    for registration in registrations.values():
         spec = cancelled.get(registration.event)
         if spec is None:
             continue
@@ -139,10 +125,7 @@ def _check_balance(state: _ReplayState, fact: Fact, before: Registration | None)
 
 def _check_expiry(state: _ReplayState, numbered: NumberedFact, before: Registration | None) -> str:
     """Return a violation if an almost fully paid registration expired before the event began."""
-    if (
-        state.rules_version < NEARLY_PAID_RULES_VERSION
-        or numbered.fact.kind is not FactKind.REGISTRATION_EXPIRED
-    ):
+    if numbered.fact.kind is not FactKind.REGISTRATION_EXPIRED:
         return ""
     if before is None or state.events[numbered.fact.event].has_begun(numbered.log_time_ms):
         return ""

@@ -55,7 +55,6 @@ from veltrix.lab.invariants.history import EventRules, ExportedRegistration, His
 from veltrix.lab.invariants.invoices import (
     check_invoices,
     check_order_invoices,
-    check_shared_invoices,
     missing_invoices,
 )
 from veltrix.lab.invariants.join_links import leaked_join_links
@@ -174,7 +173,6 @@ async def check_run(
     if cluster.shop is not None:  # the run includes online payments
         facts = list(run.facts)
         violations += check_bookings(facts)
-        violations += check_shared_invoices(facts)
         violations += check_order_invoices(facts)
         violations += missing_invoices(_final_registrations(facts))
         violations += check_cancelled_events(facts)
@@ -481,11 +479,6 @@ async def _history(
     has_unrecorded_cancellations = any(exchange.path in cancel_paths for exchange in run.exchanges)
     has_overtaking = any(fact.fact.reason in OVERTAKINGS for fact in facts)
     is_stable = not (has_changed_capacity or has_addons or has_unrecorded_cancellations or has_overtaking)
-    versions = {
-        decision.rules_version
-        for decision in run.partitions[view.partition].decisions
-        if decision.event == view.event.id
-    }
     rules = EventRules(
         event=view.event.id,
         capacities={key: max(values) for key, values in capacities.items()},
@@ -494,8 +487,7 @@ async def _history(
         waitlist=None if spec.waitlist is None else spec.waitlist.size,
         strict=spec.waitlist is not None and spec.waitlist.mode.value == "strict",
         holds=spec.holds is not None,
-        exclusive=kinds <= _MODELLED_FACTS and is_stable and len(versions) == 1,
-        blocks_only_insufficient_pools=True,
+        exclusive=kinds <= _MODELLED_FACTS and is_stable,
     )
     rows, pools = None, None
     if kinds <= _COMPARABLE_FACTS and is_stable:

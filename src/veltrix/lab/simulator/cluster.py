@@ -31,6 +31,7 @@ from veltrix.adapters.memory.notice_rows import NoticeEntry
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
 from veltrix.domain.orders.registration import Registration
 from veltrix.foundation.commands.settings import Settings
 from veltrix.foundation.web.meters import NoMeters
@@ -40,7 +41,6 @@ from veltrix.lab.simulator.chance import RandomStreams
 from veltrix.lab.simulator.coordinator import Elections, SimCoordinator
 from veltrix.lab.simulator.engines import Engines, RemoteAdapter, SimLedger, SimLog, SimNotices, SimVault
 from veltrix.lab.simulator.environment import (
-    NEWEST_RULES_VERSION,
     Buggify,
     forbid_nondeterminism,
     simulate_releases,
@@ -73,7 +73,7 @@ ENGINES: Final = ("log", "ledger", "vault", "notices", "coordinator", "topics")
 RESTART_DELAY_S: Final = 0.5
 STOP_TIMEOUT_S: Final = 3.0
 OLD_RELEASE: Final = 1
-"""The release before a simulated rolling upgrade. It lacks the newest version of the business rules."""
+"""The release before a simulated rolling upgrade. It knows `BASE_RULES`, but not `NEWEST_RULES`."""
 NEW_RELEASE: Final = 2
 SECRET: Final = b"a simulated cluster's secret key"
 NDJSON: Final = "application/x-ndjson"
@@ -298,7 +298,7 @@ class Cluster:
 
     def rules_known(self) -> int:
         """Return the newest rules version that every host knows."""
-        return NEWEST_RULES_VERSION if self.upgraded else NEWEST_RULES_VERSION - 1
+        return NEWEST_RULES if self.upgraded else BASE_RULES
 
     async def restart(self, host: Host) -> None:
         """Stop the host's service gracefully, within a time limit, and start it again."""

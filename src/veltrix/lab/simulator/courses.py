@@ -104,7 +104,7 @@ class Courses:
     """Simulates the participants and the organizer of courses.
 
     `headers` carry the organizer's key. `recent` has the latest requests that created a registration.
-    With `has_office`, the organizer also ends tickets early, which earlier releases cannot do.
+    With `has_office`, the organizer also ends tickets early.
     """
 
     def __init__(

@@ -205,19 +205,9 @@ class SimLedger:
         """Store the sequence number up to which the partition's facts have been published."""
         await self._write_idempotent(lambda: self._ledger.relayed(partition, term, seq, times))
 
-    async def due(
-        self,
-        partition: int,
-        before_ms: int,
-        limit: int,
-        *,
-        reminders: bool = True,
-        outlasting: bool = False,
-    ) -> list[DueItem]:
+    async def due(self, partition: int, before_ms: int, limit: int) -> list[DueItem]:
         """Return work that is due."""
-        return await self._read_primary(
-            lambda: self._ledger.due(partition, before_ms, limit, reminders=reminders, outlasting=outlasting)
-        )
+        return await self._read_primary(lambda: self._ledger.due(partition, before_ms, limit))
 
     async def due_partitions(self, before_ms: int) -> list[int]:
         """Return the partitions that may have due work."""

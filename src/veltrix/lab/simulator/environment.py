@@ -111,10 +111,6 @@ def forbid_nondeterminism() -> Generator[None]:
             setattr(owner, name, real)
 
 
-NEWEST_RULES_VERSION = max(decider.RULES)
-"""The newest version of the business rules, which only the simulated new release knows."""
-
-
 class _RulesByRelease(Mapping[int, Any]):
     """The rules that the current host's release knows."""
 
@@ -123,7 +119,7 @@ class _RulesByRelease(Mapping[int, Any]):
         self._old_release_hosts = old_release_hosts
 
     def __getitem__(self, version: int) -> Any:
-        if version == NEWEST_RULES_VERSION and len(self._rules) > 1:
+        if version == limits.NEWEST_RULES:
             process = CURRENT_PROCESS.get(None)
             if process is not None and process.host in self._old_release_hosts:
                 raise KeyError(version)

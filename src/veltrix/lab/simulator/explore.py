@@ -75,8 +75,7 @@ FEATURES: Final = {
 """The optional features of a run, and the share of seeds that have each.
 
 - `holders`: people change their registrations. Runs without such changes allow stricter checks.
-- `guests`: contacts name their guests, who have data of their own under the newest rules, and organizers
-  often erase people.
+- `guests`: contacts name their guests, who have data of their own, and organizers often erase people.
 - `conference`: events have workshops, codes and payments.
 - `online`: everything in a conference is paid online.
 - `invoices`: online buyers request invoices.
@@ -84,16 +83,15 @@ FEATURES: Final = {
 - `cards`: online buyers have passes for several visits.
 - `rebookings`: online buyers move tickets to another occurrence of a series.
 - `courses`: two more events have days, approval, invitations, guests, a join link and a limit on unpaid
-  tickets. They need the newest rules, so these runs have no rolling upgrade.
-- `draws`: two more events have a draw. These runs have no courses, and no rolling upgrade either.
-- `slots`: one more event has time slots. These runs have no rolling upgrade.
-- `spots`: one more event has reserved seats. These runs have no rolling upgrade.
-- `errands`: clients run scripted API calls from `errands.toml`. These runs have no rolling upgrade.
-- `office`: an organizer gives seats ahead of the waitlist, and ends tickets of courses early. These runs have
-  no rolling upgrade.
+  tickets.
+- `draws`: two more events have a draw. These runs have no courses.
+- `slots`: one more event has time slots.
+- `spots`: one more event has reserved seats.
+- `errands`: clients run scripted API calls from `errands.toml`.
+- `office`: an organizer gives seats ahead of the waitlist, and ends tickets of courses early.
 - `quotas`: mail goes through the organizer's account, which has a quota, an outage and bounces.
 
-Runs with a rolling upgrade start with the previous rules, the others with the newest."""
+Runs with a rolling upgrade start with `BASE_RULES`, the others with `NEWEST_RULES`."""
 _REQUIRED_FEATURE: Final = {"online": "conference"} | dict.fromkeys(
     ("invoices", "bookings", "cards", "rebookings", "courses", "errands"), "online"
 )
@@ -199,8 +197,6 @@ def run(seed: int, seconds: float = 20.0, *, tracing: bool = False, faults: Coll
         if "draws" in features_of(seed):
             random = cluster.chance.stream("bounds for draws")
             lowered_limits |= {name: random.choice(values) for name, values in LOWERED_DRAW_LIMITS.items()}
-        if features_of(seed) & {"courses", "draws", "slots", "spots", "errands", "office"}:
-            strikes = tuple(strike for strike in strikes if strike.fault != RollingUpgrade.name)
         return Plan(seed, seconds, strikes, visits, sites, tuple(lowered_limits.items()), conference)
 
     return _run(seed, tracing, draw_plan)

@@ -46,8 +46,8 @@ DECISION_TIMEOUT_S: Final = limits.KEEP_GRANT_S + 20.0
 
 It allows for a host that can reach only the coordinator, and so keeps its partition for a while.
 """
-UPGRADE_S: Final = 60
-"""Within this time after the start, all processes use the newest rules."""
+START_S: Final = 60
+"""Within this time after the start, every partition has adopted its rules."""
 RETRY_CONCURRENCY: Final = 20
 """The number of undecided requests that are retried concurrently after the faults have ended."""
 
@@ -295,11 +295,9 @@ class Workload:
         return [host for host in self.cluster.hosts.values() if host.kind == "registration"]
 
     async def ask(self, method: str, path: str, body: Any, headers: dict[str, str]) -> Any:
-        """Send a setup request that must succeed, retrying on 503 until all processes use the newest
-        rules.
-        """
+        """Send a setup request that must succeed, retrying on 503 until the partitions have their rules."""
         response = None
-        for _ in range(UPGRADE_S):
+        for _ in range(START_S):
             response = await self.cluster.request(
                 "organizer", self.random.choice(self._hosts()), method, path, body, headers, patience_s=20.0
             )

@@ -703,7 +703,7 @@ def _why_outdated(kind: NoticeKind, numbered: NumberedFact, registration: Regist
         return _why_no_payment_reminder(numbered, registration)
     if kind is NoticeKind.TICKETS and registration.status not in ACTIVE:
         return f"the registration is {registration.status}"
-    # Orders up to rules version 10 store no payer, so the notice went to the holder, who may not have paid.
+    # An order without an account names no payer, so the notice went to the holder, who may not have paid.
     if kind.spec.for_payer and registration.account is UNSET:
         own = holder_statement([(event, registration)])
         overall = statement_of(event, registration)

@@ -234,10 +234,6 @@ class Planner:
     """Partitions whose facts must be read from the ledger."""
     _planned_elsewhere: dict[int, int | None] = field(default_factory=dict)
     """Partitions that another process plans, with the inbox position last seen."""
-    _upgraded: set[int] = field(default_factory=set)
-    """Partitions for which `_is_upgraded` has returned True."""
-    _not_upgraded: set[int] = field(default_factory=set)
-    """Partitions for which `_is_upgraded` returned False during the current batch."""
     _swept_s: float = 0.0
     """The monotonic time of the last call of `sweep`."""
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
@@ -431,7 +427,6 @@ class Planner:
                 erased_notices, await _notices_naming(self.queries, self.notices, *person)
             )
         planned = PlannedNotices()
-        self._not_upgraded.clear()
         began_s = self.clock.monotonic_s()
         if self.endpoints is not None:
             # Reload the endpoints, so that a new one gets every fact that was decided after its creation.
@@ -460,15 +455,14 @@ class Planner:
             self.events.put(fact.event_after)
         if self.endpoints is not None:
             planned.notices += self.maker.for_endpoints(numbered, self.endpoints.subscribed_to(numbered))
-            changes = self.endpoints.subscribed_to_changes(numbered)
-            if changes and await self._is_upgraded(numbered.partition):
+            if changes := self.endpoints.subscribed_to_changes(numbered):
                 planned.notices += self.maker.for_endpoints(numbered, changes)
         people = addressees(fact)
         if previous_holders := await previous_holder_addressees(self.queries, fact, people):
             planned.notices += await self.maker.for_people(numbered, previous_holders, planned.notices)
         if people:
             notices = await self.maker.for_people(numbered, people, planned.notices)
-            if delays_payment_request(fact) and await self._is_upgraded(numbered.partition):
+            if delays_payment_request(fact):
                 for notice in notices:
                     if notice.kind == NoticeKind.HELD:
                         self.maker.delay(
@@ -502,20 +496,6 @@ class Planner:
                     trace=numbered.trace,
                 )
             )
-
-    async def _is_upgraded(self, partition: int) -> bool:
-        """Return whether a rollback to release 0.7.0 is no longer possible.
-
-        That release cannot send the extra webhooks for the changes derived from a fact, and would send a
-        delayed payment request even after the payment.
-        """
-        if partition not in self._upgraded and partition not in self._not_upgraded:
-            head = await self.queries.head(partition)
-            if head is not None:
-                self._upgraded.add(partition)
-            else:
-                self._not_upgraded.add(partition)
-        return partition in self._upgraded
 
     async def _plan_payment_reminder(
         self, numbered: NumberedFact, registration: Registration, planned: PlannedNotices

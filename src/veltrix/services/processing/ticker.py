@@ -2,8 +2,8 @@
 
 Registrations and events change only through commands in the log. So the ticker polls the ledger (the main
 database) for due work, and appends commands that expire holds (temporary seat reservations), end events and
-send reminders. It also corrects a log partition's time after a clock error, and upgrades partitions to newer
-business rules.
+send reminders. It also corrects a log partition's time after a clock error, and makes partitions adopt the
+business rules: that command is the first record of a new partition.
 
 Its commands are harmless if appended twice, too early or too late: they are then deduplicated, refused or
 have no effect.
@@ -35,7 +35,7 @@ from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
 from veltrix.ports.coordinator import Coordinator, Grant
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected
-from veltrix.ports.ledger import DueItem, Ledger, PartitionHead
+from veltrix.ports.ledger import NO_RULES_ADOPTED, DueItem, Ledger, PartitionHead
 from veltrix.ports.log import Log, Record
 from veltrix.ports.simulated import buggify
 from veltrix.ports.system import Clock
@@ -64,7 +64,7 @@ class TickerMetrics(TimeMetrics, Protocol):
 class Ticker:
     """Checks all partitions periodically, in the one process that has won the election (holds the `Grant`).
 
-    It upgrades every partition to the newest rules that all processes support, but not beyond
+    It makes every partition adopt the newest rules that all processes support, but none beyond
     `rules_version`.
     """
 
@@ -166,7 +166,7 @@ class Ticker:
         for partition in range(self.log.identity.partitions):
             try:
                 with self._outage.watching():
-                    await self._request_rules_upgrade(partition, newest_rules, now_ms)
+                    await self._request_adoption(partition, newest_rules, now_ms)
                     if partition in heads:
                         appended += await self._time_correction.check(heads[partition])
                     due_items = await self._find_due(partition, now_ms) if partition in due_partitions else []
@@ -184,13 +184,7 @@ class Ticker:
         return appended
 
     async def _find_due(self, partition: int, now_ms: int) -> list[DueItem]:
-        due_items = await self.ledger.due(
-            partition,
-            now_ms,
-            limits.DUE_PER_TICK,
-            reminders=True,
-            outlasting=True,  # holds that outlast their event
-        )
+        due_items = await self.ledger.due(partition, now_ms, limits.DUE_PER_TICK)
         if not due_items:  # avoids reading the log when nothing is due
             return []
         head = await self.ledger.head(partition)
@@ -205,15 +199,15 @@ class Ticker:
         self._outage.extended |= extended
         return len(records)
 
-    async def _request_rules_upgrade(self, partition: int, newest: int, now_ms: int) -> None:
-        """Append a command that upgrades a partition to these rules, unless it already uses them."""
-        # `newest` drops when a process of an older release joins, which may have refused the last upgrade
-        # command. Forget that request, so that it is sent again once that process is gone.
-        self._requested_rules[partition] = min(self._requested_rules.get(partition, 1), newest)
-        if self._rules.get(partition, 0) >= newest:
+    async def _request_adoption(self, partition: int, newest: int, now_ms: int) -> None:
+        """Append a command by which a partition adopts these rules, unless it already uses them."""
+        # `newest` drops when a process of the previous release joins, which may have refused the last
+        # adoption. Forget that request, so that it is sent again once that process is gone.
+        self._requested_rules[partition] = min(self._requested_rules.get(partition, NO_RULES_ADOPTED), newest)
+        if self._rules.get(partition, NO_RULES_ADOPTED) >= newest:
             return
         head = await self.ledger.head(partition)
-        self._rules[partition] = rules = 0 if head is None else head.rules_version
+        self._rules[partition] = rules = NO_RULES_ADOPTED if head is None else head.rules_version
         if rules >= newest or self._requested_rules[partition] >= newest:
             return
         name = f"{partition}/{newest}/{now_ms // 1000}"

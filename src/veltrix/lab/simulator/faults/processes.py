@@ -9,11 +9,11 @@ from typing import Final
 
 from veltrix.domain.commands import Actor, AdoptRules, Envelope
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.formats.encoding.wire import encode_command
 from veltrix.lab.simulator.cluster import NEW_RELEASE, Host
 from veltrix.lab.simulator.coordinator import LEASE_TTL_S
 from veltrix.lab.simulator.engines import SimLog
-from veltrix.lab.simulator.environment import NEWEST_RULES_VERSION
 from veltrix.lab.simulator.faults.scene import Fault, FaultContext
 from veltrix.ports.errors import PortError
 from veltrix.ports.log import Record
@@ -163,8 +163,8 @@ class RollingUpgrade(Fault):
 
 def _adoption_command(partition: int, clock: Clock) -> Envelope:
     """Return the command by which a partition adopts the newest rules."""
-    identity = command_id(["", "adopt", "", "system", f"{partition}/{NEWEST_RULES_VERSION}"])
-    return Envelope(identity, "", "", AdoptRules(NEWEST_RULES_VERSION), Actor.SYSTEM, clock.now_ms(), "")
+    identity = command_id(["", "adopt", "", "system", f"{partition}/{NEWEST_RULES}"])
+    return Envelope(identity, "", "", AdoptRules(NEWEST_RULES), Actor.SYSTEM, clock.now_ms(), "")
 
 
 class ClockStep(Fault):

@@ -41,7 +41,7 @@ from veltrix.services.notification.mail.mime import BLANK_END, BLANK_START, Enco
 _log = get_logger("notification")
 
 # A recipient who reads one of these languages gets the built-in text rather than an organizer's text in
-# another language, as in release 0.1. All other recipients get the organizer's text.
+# another language. All other recipients get the organizer's text.
 _BUILT_IN_FIRST: Final = ("en", "de")
 # The size limits of `CustomTextCache`: organizers, compiled templates, and results of `find`.
 _ORGANIZERS_MAX: Final = 1_000

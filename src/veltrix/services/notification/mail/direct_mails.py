@@ -99,7 +99,7 @@ async def open_direct_mail(
         recipient, content = _decoder.decode(decrypted)
     except (DecryptionError, msgspec.DecodeError):
         return UNREADABLE
-    # Actions of release 0.1 hold the address as it was typed.
+    # A stored action may hold the address as it was typed.
     return Mail(notice.id, sender, mailable_email(recipient) or recipient, content)
 
 

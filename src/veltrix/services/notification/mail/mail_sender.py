@@ -228,8 +228,8 @@ class MailSender:
     def _address_hashes(self, notice: Notice, content: _Content) -> list[str]:
         """Return the hashes under which suppressions of the recipient's address may be stored.
 
-        The canonical spelling comes first, followed by legacy spellings of release 0.1. The list is empty for
-        a direct mail without an unsubscribe category: the recipient requested it, so no suppression applies.
+        The canonical spelling comes first, followed by the other stored spellings. The list is empty for a
+        direct mail without an unsubscribe category: the recipient requested it, so no suppression applies.
         """
         if isinstance(content, NoticeData):
             email = content.person.email
@@ -254,10 +254,10 @@ class MailSender:
         if not canonical_pairs:
             return [None] * len(pairs_per_notice)
         bounced = await stores.deliveries.bounced(canonical_pairs)
-        legacy_pairs = sorted(
+        other_pairs = sorted(
             {pair for pairs in pairs_per_notice for pair in pairs[1:]} - set(canonical_pairs)
         )
-        suppressed = await stores.notification_settings.suppressed([*canonical_pairs, *legacy_pairs])
+        suppressed = await stores.notification_settings.suppressed([*canonical_pairs, *other_pairs])
         if not bounced and not suppressed:
             return [None] * len(pairs_per_notice)
         reasons: list[str | None] = []
@@ -290,7 +290,7 @@ async def _suppressed_categories(
 ) -> frozenset[str]:
     """Return the suppressed mail categories of an address.
 
-    `pairs` holds (organizer, address hash), with the canonical spelling first. A legacy spelling may be
+    `pairs` holds (organizer, address hash), with the canonical spelling first. Another spelling may be
     another mailbox, so its bounces and complaints do not count. `suppressed` lacks the reasons, so the full
     rows are read for each pair that it contains.
     """
