@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack
 from dataclasses import replace
 from typing import Any
 
-from veltrix.adapters.etcd import EtcdClient, prepare_epoch, record_log
+from veltrix.adapters.etcd import EtcdClient, prepare_epoch
 from veltrix.adapters.kafka import KafkaLog, prepare_topics
 from veltrix.adapters.master_key import create_master_key, read_master_key
 from veltrix.adapters.postgres import Postgres, PostgresSettings, create_roles, migrate
@@ -82,7 +82,7 @@ def _owner_settings(
 
 
 async def _fill_etcd(config: Config, etcd: EtcdClient, postgres: Postgres) -> list[str]:
-    """Record the epoch, the cluster settings and the log in use."""
+    """Record the epoch and the cluster settings, and name the log in use."""
     steps = ["epoch 1"] if await etcd.run(prepare_epoch, etcd) else []
     await SavedSettings(etcd, postgres).reconcile()
     topic_id, generation = await log_of_ledger(postgres)
@@ -91,5 +91,4 @@ async def _fill_etcd(config: Config, etcd: EtcdClient, postgres: Postgres) -> li
     if topic_id not in (None, log.identity.topic_id):
         remedy = "No service starts until you restore it or run: veltrix restore --new-log"
         return [*steps, f"the ledger's log {topic_id} was replaced. {remedy}"]
-    await etcd.run(record_log, etcd, log.identity)
     return [*steps, f"log {log.identity.topic_id}, generation {generation}"]

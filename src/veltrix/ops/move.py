@@ -20,7 +20,6 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from veltrix.adapters.etcd.client import EtcdClient
-from veltrix.adapters.etcd.epoch import record_log
 from veltrix.adapters.etcd.names import KeyNames
 from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.kafka import KafkaLog
@@ -193,7 +192,6 @@ class _Move:
         if self.report.passed:
             self.report.master_key = self._copy_master_key()
             target_identity = self.target_log.identity
-            await self.etcd.run(record_log, self.etcd, target_identity)
             marker = Moved(target_identity.topic_id, self.command)
             self.data.mark_moved(marker)
             await self.main_import.complete(

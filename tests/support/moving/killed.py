@@ -88,17 +88,15 @@ class _Countdown:
         setattr(owner, name, counted)
 
     def watch_cluster(self) -> None:
-        """Count what `veltrix move` changes in Kafka, etcd and PostgreSQL."""
+        """Count what `veltrix move` changes in Kafka and PostgreSQL."""
         from asyncpg.transaction import Transaction
 
         from veltrix.adapters.kafka.log_copy import LogCopy
-        from veltrix.ops import move
 
         for owner, name in (
             (LogCopy, "begin"),
             (LogCopy, "append"),
             (LogCopy, "end"),
-            (move, "record_log"),
             (Transaction, "__aexit__"),
         ):
             self.count_calls(owner, name)

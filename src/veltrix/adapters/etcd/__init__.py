@@ -9,7 +9,7 @@ os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
 from veltrix.adapters.etcd.client import EtcdClient
 from veltrix.adapters.etcd.cluster_settings import EtcdClusterSettings
 from veltrix.adapters.etcd.coordinator import EtcdCoordinator
-from veltrix.adapters.etcd.epoch import newest_term, prepare_epoch, raise_epoch, record_log
+from veltrix.adapters.etcd.epoch import newest_term, prepare_epoch, raise_epoch
 from veltrix.adapters.etcd.settings import EtcdSettings
 
 __all__ = [
@@ -20,5 +20,4 @@ __all__ = [
     "newest_term",
     "prepare_epoch",
     "raise_epoch",
-    "record_log",
 ]

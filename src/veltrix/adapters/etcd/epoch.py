@@ -6,13 +6,10 @@ restoring etcd, so that new terms are greater than all earlier ones.
 
 from __future__ import annotations
 
-import json
-
 from veltrix.adapters.etcd.client import Entry, EtcdClient, changed_at, put, read
 from veltrix.adapters.etcd.names import KeyNames
 from veltrix.ports.errors import Mismatch, OutcomeUnknown, Rejected, TermsBehind
 from veltrix.ports.ledger import Term
-from veltrix.ports.log import LogIdentity
 
 
 def parse_epoch(entry: Entry | None) -> int:
@@ -66,15 +63,6 @@ def prepare_epoch(client: EtcdClient) -> bool:
     if entry is not None:
         return False
     return client.txn([changed_at(key, revision=0)], [put(key, b"1")]).succeeded
-
-
-def record_log(client: EtcdClient, log: LogIdentity) -> None:
-    """Store the command log's identity in etcd, where Veltrix 0.9.0 and earlier read it.
-
-    Later releases read the identity from the ledger (the database of decisions).
-    """
-    value = json.dumps({"topic_id": log.topic_id, "generation": log.generation}).encode()
-    client.txn([], [put(KeyNames(client.prefix).log, value)])
 
 
 def _write(client: EtcdClient, key: str, entry: Entry | None, value: bytes) -> None:

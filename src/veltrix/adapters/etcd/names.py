@@ -21,11 +21,6 @@ class KeyNames:
         return f"{self.prefix}/epoch"
 
     @property
-    def log(self) -> str:
-        """The key that holds the current log's topic id and generation."""
-        return f"{self.prefix}/log"
-
-    @property
     def coordination(self) -> str:
         """The prefix of all keys that are bound to a process's lease."""
         return f"{self.prefix}/coordination/"

@@ -137,7 +137,7 @@ async def _open_embedded(config: Config, stack: AsyncExitStack, new_log: bool) -
 
 
 async def _open_cluster(config: Config, stack: AsyncExitStack, new_log: bool) -> Stores:
-    from veltrix.adapters.etcd import EtcdCoordinator, newest_term, raise_epoch, record_log
+    from veltrix.adapters.etcd import EtcdCoordinator, newest_term, raise_epoch
     from veltrix.adapters.etcd.names import KeyNames
     from veltrix.adapters.kafka import KafkaFeed, KafkaLog
     from veltrix.adapters.kafka.published_facts import published_facts
@@ -165,8 +165,6 @@ async def _open_cluster(config: Config, stack: AsyncExitStack, new_log: bool) ->
         topic_id=None if new_log else topic_id,
     )
     stack.push_async_callback(log.close)
-    if not new_log:
-        await etcd.run(record_log, etcd, log.identity)
     feed = await KafkaFeed.open(settings, listen=False)
     stack.push_async_callback(feed.close)
     notices = await engines.open_postgres(config, CLIENT_NAME, "veltrix_notification", stack)
