@@ -67,7 +67,7 @@ def _sum(file: Path) -> str:
 
 
 _BUILT = (
-    # conda-forge has only 0.5.10, which needs the workarounds for old servers.
+    # conda-forge has only 0.5.10, which can lose a transaction at a checkpoint.
     _from_go("litestream", "github.com/benbjohnson/litestream/cmd/litestream", "0.5.18"),
     _from_go("stripe-mock", "github.com/stripe/stripe-mock", "0.203.0"),
 )
@@ -108,7 +108,6 @@ _TESTS = (
     _from_debian("shellcheck", "shellcheck", "bin/shellcheck", "shellcheck --version"),
     _from_conda("node", "nodejs", "24.16.0", "node"),
     _from_conda("ntfy", "ntfy", "2.21.0", "ntfy"),
-    _from_conda("old-litestream", "litestream", "0.5.10"),  # servers that began with 0.9.0 have it
     _from_conda("seaweedfs", "seaweedfs", "4.18", "weed"),
     _from_conda("traefik", "traefik", "3.7.1", "traefik"),
     _from_locks("axe", npm=SUPPORT / "axe/package-lock.json"),

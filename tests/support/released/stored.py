@@ -134,7 +134,7 @@ def _recordings_in(subfolder: str) -> list[Release]:
 INCIDENTS = _recordings_in("incident")
 """What releases stored after a restore, and during outages of the payment provider and the mail server."""
 REPLICAS = _recordings_in("replica")
-"""What Litestream wrote for each release since 1.1.0."""
+"""What Litestream wrote for 0.9.0 (with Litestream 0.5.10), and for each release since 1.1.0."""
 
 
 async def fetch_responses(

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing, suppress
 from pathlib import Path
@@ -14,15 +13,11 @@ from cryptography.hazmat.primitives import serialization as keys
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from tests.support.engines import free_port, listens, running
-from tests.support.programs import PATH, installed, program
+from tests.support.programs import PATH, program
 
 _ACCESS_KEY, _SECRET = "tickets", "only-$for-tests"
 _SFTP_CONNECTIONS_MAX = 10
 """The limit of a Hetzner Storage Box."""
-
-
-def path_with_old_litestream() -> str:
-    return f"{installed('old-litestream') / 'bin'}{os.pathsep}{PATH}"
 
 
 def replica_settings(url: object, **overrides: object) -> dict[str, str]:

@@ -63,9 +63,19 @@ def extract_previous_release(folder):
         archive.extractall(folder)
 
 
-def update_with_a_failing_backup(server, update):
-    server.run("chmod 500 /var/backups/veltrix")
+def update_with_a_unit_that_prevents_the_start(server, update):
+    folder = "/etc/systemd/system/veltrix.service.d"
+    server.run(
+        f"mkdir -p {folder}; printf '[Service]\\nSystemCallFilter=~@privileged\\n' > {folder}/own.conf"
+    )
     output = server.run(update, exit_code=ExitCode.UNAVAILABLE)
+    assert "add the line SystemCallFilter=@setuid" in output and "Going back" not in output
+    server.run(f"echo SystemCallFilter=@setuid >> {folder}/own.conf; ! systemctl is-active veltrix")
+
+
+def update_with_a_failing_backup(server):
+    server.run("chmod 500 /var/backups/veltrix")
+    output = server.run("echo y | veltrix setup", exit_code=ExitCode.UNAVAILABLE)
     assert "its data is unchanged" in output and "Going back" not in output
     server.run("chmod 700 /var/backups/veltrix; ! systemctl is-active veltrix")
 
@@ -87,7 +97,8 @@ async def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
             server.run("curl --silent --retry 8 --retry-all-errors https://tickets.example.org/livez")
             before = await stable_snapshot(server.client)
 
-            update_with_a_failing_backup(server, f"NEW={new_wheel.name}; echo y | ({update})")
+            update_with_a_unit_that_prevents_the_start(server, f"NEW={new_wheel.name}; echo y | ({update})")
+            update_with_a_failing_backup(server)
             output = server.run("echo y | veltrix setup", exit_code=1)
             assert "VERDICT PASS" in output and "✓ public_address" in output and "✓ replica" in output
             assert "Keep your" not in output and "Set in" not in output

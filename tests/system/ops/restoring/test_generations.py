@@ -18,10 +18,9 @@ import pytest
 
 from tests.support.e2e.running import until
 from tests.support.observability.chat import Chat
-from tests.support.programs import PATH
 from tests.support.replica.disaster import replicated_sale
 from tests.support.replica.machine import running_machine
-from tests.support.replica.storage import path_with_old_litestream, replica_settings, running_s3_server
+from tests.support.replica.storage import replica_settings, running_s3_server
 from tests.support.serving import served_app
 
 MAX_DATA_LOSS_S = 2
@@ -136,11 +135,9 @@ async def test_a_trial_copy_contacts_nobody_and_begins_no_generation(tmp_path):
 
 
 async def test_a_replica_without_generations_is_restored_and_taken_over(tmp_path):
-    """The replica imitates release 0.9.0: Litestream 0.5.10 wrote it, and its databases are in the root."""
+    """The replica imitates release 0.9.0, whose databases are in the root."""
     replica = tmp_path / "replica"
-    async with running_machine(
-        tmp_path, replica_settings(replica) | {"PATH": path_with_old_litestream()}
-    ) as machine:
+    async with running_machine(tmp_path, replica_settings(replica)) as machine:
         key = await machine.key()
         event = await machine.open_event(key)
         await machine.order(event, 1)
@@ -150,7 +147,6 @@ async def test_a_replica_without_generations_is_restored_and_taken_over(tmp_path
         shutil.rmtree(replica / "generations")
         (machine.directory / "generation.json").unlink()
         machine.directory.rename(tmp_path / "old")
-        machine.settings["PATH"] = PATH
 
         await machine.restore()
         await machine.start()

@@ -18,7 +18,7 @@ from datetime import datetime
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple
 
 from veltrix.adapters.sqlite.litestream.storage import Storage
 from veltrix.domain import limits
@@ -26,6 +26,7 @@ from veltrix.ports.errors import Unavailable
 
 VERSION: Final = (0, 5, 18)
 """The tested version, which `veltrix setup` installs."""
+RELEASE: Final = ".".join(map(str, VERSION))
 SNAPSHOT_LEVEL: Final = 9
 """The compaction level at which Litestream stores full snapshots."""
 _NEVER: Final = "876000h"  # 100 years
@@ -33,7 +34,6 @@ _KILL_ON_STDIN_CLOSE: Final = ("/bin/sh", "-c", 'exec 3<&0; (read _ <&3; kill -9
 """A shell wrapper that kills its command when standard input closes, so that it never outlives this
 process.
 """
-_LOGGED_FILE: Final = re.compile(r" db=(\S+)")
 _ERROR: Final = re.compile(" level=ERROR |^(panic|fatal error|Error): ")
 """Matches error lines. The log also contains other text, such as an SFTP server's banner."""
 _TOP_COMPACTION_FAILED: Final = re.compile('msg="compaction failed".* level=2 ')
@@ -77,16 +77,6 @@ class ReplicatedFile:
         return f"{self.folder}/{level}/{upload.first_txid:016x}-{upload.last_txid:016x}.ltx"
 
 
-class Supervision(Protocol):
-    """The version-specific settings and log checks for a running Litestream."""
-
-    log_level: str
-    busy_timeout: str
-
-    def is_fatal(self, name: str, line: str) -> bool:
-        """Whether Litestream must be killed after this line of its log, which is about the named file."""
-
-
 class Litestream:
     """Runs Litestream commands on `files`, keyed by name. Methods block, and raise `Unavailable`."""
 
@@ -107,11 +97,11 @@ class Litestream:
         self._run("restore", name, timeout_s, "-o", str(target), *point_option)
 
     @contextmanager
-    def daemon(self, supervision: Supervision) -> Iterator[Daemon]:
+    def daemon(self) -> Iterator[Daemon]:
         for file in self.files.values():  # delete the local state of Litestream's previous run
             shutil.rmtree(file.path.with_name(f".{file.path.name}-litestream"), ignore_errors=True)
         with (
-            self._config_file(supervision.log_level, supervision.busy_timeout) as config,
+            self._config_file() as config,
             subprocess.Popen(  # noqa: S603 - our own arguments
                 [*_KILL_ON_STDIN_CLOSE, *self._command("replicate", config)],
                 stdin=subprocess.PIPE,
@@ -121,7 +111,7 @@ class Litestream:
                 env=_environment(),
                 start_new_session=True,
             ) as process,
-            closing(Daemon(process, config.with_name("socket"), supervision)) as daemon,
+            closing(Daemon(process, config.with_name("socket"))) as daemon,
         ):
             daemon.wait_until_listening()
             config.unlink()  # it has passwords
@@ -137,14 +127,14 @@ class Litestream:
             return _output([*self._command(command, config), *options, str(self.files[name].path)], timeout_s)
 
     @contextmanager
-    def _config_file(self, log_level: str = "error", busy_timeout: str = "1s") -> Iterator[Path]:
+    def _config_file(self) -> Iterator[Path]:
         """Yield a temporary config file. Sync timers are off, because `replicator.py` schedules uploads."""
         databases = [
             {
                 "path": str(file.path),
                 "monitor-interval": "0s",
                 "checkpoint-interval": "0s",
-                "busy-timeout": busy_timeout,
+                "busy-timeout": "250ms",
                 "min-checkpoint-page-count": file.checkpoint_pages,
                 "truncate-page-n": 0,
                 "replica": {**file.storage.litestream_settings(file.folder), "sync-interval": _NEVER},
@@ -162,7 +152,7 @@ class Litestream:
                 "l0-retention-check-interval": f"{level_2_compaction_s}s",  # each costs 2 requests per file
                 "snapshot": {"interval": f"{snapshot_s}s", "retention": _NEVER},
                 "shutdown-sync-timeout": "0s",
-                "logging": {"level": log_level, "stderr": True},
+                "logging": {"level": "error", "stderr": True},
             }
             config = Path(directory, "litestream.yml")
             config.write_text(json.dumps(settings, ensure_ascii=False), "utf-8")
@@ -172,11 +162,9 @@ class Litestream:
 class Daemon:
     """A running `litestream replicate`, controlled through its socket."""
 
-    def __init__(self, process: subprocess.Popen[str], socket_path: Path, supervision: Supervision) -> None:
+    def __init__(self, process: subprocess.Popen[str], socket_path: Path) -> None:
         self._process = process
         self._socket_path = socket_path
-        self._supervision = supervision
-        self._fatal_error = ""
         self._error = ""
         self._error_at_s = 0.0
         self._reader = threading.Thread(target=self._read_log, name="litestream", daemon=True)
@@ -188,8 +176,6 @@ class Daemon:
         return self._error if time.monotonic() - self._error_at_s < 1.5 * limits.REPLICA_COMPACTION_S else ""
 
     def require_running(self) -> None:
-        if self._fatal_error:
-            raise Unavailable(self._fatal_error)
         if self._process.poll() is not None:
             self._reader.join(_POLL_S)  # let the reader collect the final error
             raise Unavailable(f"Litestream has ended with code {self._process.returncode}: {self._error}")
@@ -201,16 +187,12 @@ class Daemon:
 
     def capture(self, path: Path, timeout_s: float) -> None:
         """Copy new transactions from the WAL to Litestream's local files."""
-        self.request("/sync", {"path": str(path)}, timeout_s)
+        self._sync({"path": str(path)}, timeout_s)
 
     def upload(self, path: Path) -> int:
         """Capture and upload. Returns the last transaction that the replica has."""
         body = {"path": str(path), "wait": True, "timeout": limits.REPLICA_UPLOAD_S}
-        try:
-            return int(json.loads(self.request("/sync", body, limits.REPLICA_UPLOAD_S))["replicated_txid"])
-        except Unavailable as error:
-            self._kill_if_fatal(path.name, f"upload failed: {error}")
-            raise
+        return int(json.loads(self._sync(body, limits.REPLICA_UPLOAD_S))["replicated_txid"])
 
     def close(self) -> None:
         """Kill Litestream. A graceful stop would upload transactions that the manifest does not list."""
@@ -219,24 +201,18 @@ class Daemon:
         self._process.stdin.close()
         self._reader.join()
 
-    def _kill_if_fatal(self, name: str, line: str) -> None:
-        if self._supervision.is_fatal(name, line):
-            self._fatal_error = self._fatal_error or _explain_error(line)
-            self._process.kill()
-
     def _read_log(self) -> None:
         for line in self._process.stderr or ():
-            self._kill_if_fatal(match[1] if (match := _LOGGED_FILE.search(line)) else "", line)
             if _ERROR.search(line) and not _TOP_COMPACTION_FAILED.search(line):
                 self._error, self._error_at_s = _explain_error(line), time.monotonic()
 
-    def request(self, target: str, body: object, timeout_s: float) -> bytes:
+    def _sync(self, body: object, timeout_s: float) -> bytes:
         try:
             with closing(HTTPConnection("litestream")) as connection:
                 connection.sock = socket.socket(socket.AF_UNIX)
                 connection.sock.settimeout(timeout_s)
                 connection.sock.connect(str(self._socket_path))
-                connection.request("POST" if body else "GET", target, json.dumps(body) if body else None)
+                connection.request("POST", "/sync", json.dumps(body))
                 response = connection.getresponse()
                 content = response.read()
         except (OSError, HTTPException) as error:
@@ -247,10 +223,14 @@ class Daemon:
         return content
 
 
-def installed_version() -> tuple[int, ...]:
-    """The version of the program on the PATH; empty if there is none."""
-    text = _output(["litestream", "version"]) if shutil.which("litestream") else ""
-    return tuple(map(int, re.findall(r"\d+", text)[:3]))
+def installation_problem() -> str:
+    """Return why the program on the PATH cannot be used, or "". Only later 0.5 releases are compatible."""
+    if not shutil.which("litestream"):
+        return "Litestream is not on the PATH"
+    numbers = re.findall(r"\d+", _output(["litestream", "version"]))[:3]
+    if VERSION <= tuple(map(int, numbers)) < (0, 6):
+        return ""
+    return f"{shutil.which('litestream')} has the unsupported version {'.'.join(numbers) or 'unknown'}"
 
 
 def _explain_error(error: str) -> str:

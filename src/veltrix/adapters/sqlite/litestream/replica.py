@@ -7,7 +7,7 @@ session of this data directory.
     generations/SESSION/NAME.db/   Litestream's files. No two runs of Litestream share a folder.
     generations/SESSION.complete   A marker, written once the session can be restored.
     files/                         Uploaded files, which all sessions share.
-    NAME.db/                       Written by Veltrix 0.9.0, which had no sessions.
+    NAME.db/                       A stored replica without sessions, which is only read.
 
 A restore reads the newest complete session. A server writes only to its own session, and deletes only
 older ones, so a server that has not yet noticed its successor cannot damage the successor's data.
@@ -20,10 +20,14 @@ from hashlib import sha256
 from typing import Final
 
 from veltrix.adapters.sqlite.database import single_row
-from veltrix.adapters.sqlite.litestream import legacy
-from veltrix.adapters.sqlite.litestream.checkpoints import Checkpoints
+from veltrix.adapters.sqlite.litestream.incomplete_uploads import TolerantLitestream
 from veltrix.adapters.sqlite.litestream.manifest import LOG, read_manifest
-from veltrix.adapters.sqlite.litestream.program import VERSION, Litestream, ReplicatedFile, installed_version
+from veltrix.adapters.sqlite.litestream.program import (
+    RELEASE,
+    Litestream,
+    ReplicatedFile,
+    installation_problem,
+)
 from veltrix.adapters.sqlite.litestream.state import Claim, Session, Status
 from veltrix.adapters.sqlite.litestream.storage import Storage
 from veltrix.domain.values import replace
@@ -54,26 +58,20 @@ class Replica:
         # All distinct storages, with the command log's storage last.
         other_storages = {file.storage for file in files.values()} - {self.storage}
         self.storages = [*other_storages, self.storage]
-        version = installed_version()
-        # Accept the tested Litestream `VERSION`, later 0.5 releases, and one older release whose defects the
-        # module `legacy` works around.
-        if version != legacy.VERSION and not VERSION <= version < (0, 6):
+        if problem := installation_problem():
             raise Unavailable(
-                f"replica.url needs Litestream {'.'.join(map(str, VERSION))} or a later 0.5 release on the "
-                "PATH; install it, or run veltrix setup"
+                f"replica.url needs Litestream {RELEASE} or a later 0.5 release, but {problem}; "
+                "install that release, or run veltrix setup"
             )
-        self.checkpoint_strategy = legacy.GuardedCheckpoints if version == legacy.VERSION else Checkpoints
 
     def litestream(self, session: Session) -> Litestream:
         prefix = f"{GENERATIONS}/{session}/" if session.started_ms else ""
-        return legacy.TolerantLitestream(
-            {name: replace(file, prefix=prefix) for name, file in self.files.items()}
-        )
+        return TolerantLitestream({name: replace(file, prefix=prefix) for name, file in self.files.items()})
 
     def sessions(self) -> list[Session]:
-        """Return the complete sessions, oldest first. `Session()` stands for the files of release 0.9.0."""
-        legacy_sessions = [Session()] if self.storage.names(LOG) else []
-        return legacy_sessions + complete_sessions(self.storage)
+        """Return the complete sessions, oldest first. `Session()` stands for the files in the root."""
+        root_sessions = [Session()] if self.storage.names(LOG) else []
+        return root_sessions + complete_sessions(self.storage)
 
     def log_id(self) -> str:
         """Return a short hash of the command log's id, which identifies this installation."""
@@ -85,7 +83,7 @@ class Replica:
         claim = Claim.load(self.directory)
         if not sessions:
             return
-        # Release 0.9.0 stored no log id. Its replica counts as ours if the local log has a manifest.
+        # A replica without sessions has no log id, and counts as ours if the local log has a manifest.
         newest = sessions[-1]
         is_ours = newest.log == self.log_id() or (not newest.log and read_manifest(self.files[LOG].path))
         if not is_ours:

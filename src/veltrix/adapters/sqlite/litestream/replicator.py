@@ -16,7 +16,8 @@ from contextlib import ExitStack, closing, suppress
 from typing import Final
 
 from veltrix.adapters.sqlite.database import connect_existing
-from veltrix.adapters.sqlite.litestream.manifest import LOG, Manifest, read_manifest, write_manifest
+from veltrix.adapters.sqlite.litestream.checkpoints import VaultWal, create_litestream_tables
+from veltrix.adapters.sqlite.litestream.manifest import LOG, VAULT, Manifest, read_manifest, write_manifest
 from veltrix.adapters.sqlite.litestream.replica import GENERATIONS, Replica, Superseded, complete_sessions
 from veltrix.adapters.sqlite.litestream.retention import expire
 from veltrix.adapters.sqlite.litestream.state import Claim, Session, Status
@@ -138,7 +139,7 @@ class Replicator:
         return Session(last_session.generation, max(_now_ms(), last_session.started_ms + 1), replica.log_id())
 
     def _replicate(self, uploader: _Uploader) -> None:
-        """Upload in rounds and keep the WALs short meanwhile. One last round follows a request to stop."""
+        """Upload in rounds and keep the vault's WAL short. One last round follows a request to stop."""
         is_last = False
         while not is_last:
             began_s = time.monotonic()
@@ -147,7 +148,7 @@ class Replicator:
             while wait([uploading], limits.REPLICA_SYNC_S).not_done:
                 if self._abandoned:
                     return
-                uploader.shorten_wals()
+                uploader.shorten_vault_wal()
             try:
                 self.status.synced_ms = uploading.result()
                 self.status.error = ""
@@ -156,7 +157,7 @@ class Replicator:
                 self.status.error = str(error)
             self.first_round_done.set()
             uploader.daemon.require_running()
-            uploader.shorten_wals()
+            uploader.shorten_vault_wal()
             self._stopping.wait(began_s + limits.REPLICA_SYNC_S - time.monotonic())
 
 
@@ -170,15 +171,17 @@ class _Uploader:
         self._replica, self.session = replica, session
         self.litestream = replica.litestream(session)
         self._paths = {name: file.path for name, file in replica.files.items()}
-        # These connections only poll `PRAGMA data_version`, to detect changed databases.
+        # These connections poll `PRAGMA data_version`, to detect changed databases.
         self._watchers = {
             name: stack.enter_context(closing(connect_existing(path))) for name, path in self._paths.items()
         }
+        for connection in self._watchers.values():
+            create_litestream_tables(connection)
         write_manifest(self._paths[LOG], Manifest(0, {}))  # clear the previous session's transaction ids
         self._copied_files = set(replica.storage.names(FILES))
-        self._checkpoints = replica.checkpoint_strategy(self.litestream, stack)
+        self._vault_wal = VaultWal(self._paths[VAULT], stack)
         self.pool = stack.enter_context(ThreadPoolExecutor(len(self._paths) + 1, "replicator"))
-        self.daemon = stack.enter_context(self.litestream.daemon(self._checkpoints))
+        self.daemon = stack.enter_context(self.litestream.daemon())
         for path in self._paths.values():
             self.daemon.capture(path, limits.REPLICA_UPLOAD_S)
         self.transactions: dict[str, int] = {}
@@ -209,8 +212,8 @@ class _Uploader:
             raise Unavailable(error)
         return self._files_synced_ms
 
-    def shorten_wals(self) -> None:
-        self._checkpoints.shorten_wals(self.daemon)
+    def shorten_vault_wal(self) -> None:
+        self._vault_wal.shorten(self.daemon)
 
     def _check_ownership(self) -> None:
         """Check that no other server has taken over, and that this session's marker still exists.

@@ -28,7 +28,7 @@ def expire(replica: Replica, running: Session) -> None:
     """Delete expired data if the running session owns the replica. Blocks, and raises `Unavailable`.
 
     The last session that began before the cutoff is kept, because it covers the start of the retention
-    period. The empty `Session()` stands for the top-level folders that release 0.9.0 wrote.
+    period. The empty `Session()` stands for the top-level folders of a replica without sessions.
     """
     sessions = replica.sessions()
     cutoff_s = time.time() - replica.retention_s

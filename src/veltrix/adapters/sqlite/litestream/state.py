@@ -20,8 +20,8 @@ class Session(NamedTuple):
     """One run of Litestream, with its own folder in the replica (the continuous backup).
 
     The session that sorts last owns the replica. `generation` grows with each restore. `log` is a hash of the
-    command log's id, which identifies the installation. The default `Session()` stands for a replica written
-    by release 0.9.0, which had no sessions.
+    command log's id, which identifies the installation. The default `Session()` stands for a replica without
+    sessions.
     """
 
     generation: int = 0

@@ -12,13 +12,12 @@ from typing import Final
 from urllib.request import urlopen
 
 from veltrix.adapters.sqlite.durable_files import write_durably
-from veltrix.adapters.sqlite.litestream.program import VERSION
+from veltrix.adapters.sqlite.litestream.program import RELEASE
 from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
 
 _LITESTREAM_ARCHIVE_MAX_BYTES: Final = 128 * 1024 * 1024
 
-RELEASE: Final = ".".join(map(str, VERSION))
 URL: Final = f"https://github.com/benbjohnson/litestream/releases/download/v{RELEASE}"
 ARCHIVES: Final = {
     "x86_64": ("x86_64", "d3687b9fd0f2e9426bbd3da828429ff3f1dfc5c9b74d54fdf028e4ee510e7dea"),

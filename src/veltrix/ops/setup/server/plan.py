@@ -16,6 +16,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from veltrix import __version__
+from veltrix.adapters.sqlite.litestream.program import RELEASE, installation_problem
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.problems.storage import LATEST_BACKUP
 from veltrix.app.replica.setup import refuse_empty_machine, replica_of
@@ -24,10 +25,15 @@ from veltrix.config.model import SETTINGS, SYSTEM_FILE
 from veltrix.config.sources import format_value
 from veltrix.ops.preflight.configuration import replica_directories
 from veltrix.ops.setup.server.files import EXAMPLE_DOMAIN, EXAMPLE_UPSTREAM, file_steps, write_file
-from veltrix.ops.setup.server.litestream import RELEASE, install_litestream
+from veltrix.ops.setup.server.litestream import install_litestream
 from veltrix.ops.setup.server.settings import DATA_DIRECTORY, SettingsChange
 from veltrix.ops.setup.server.steps import Step, command, run_command
-from veltrix.ops.setup.server.update import BACKUPS, back_up_before_update, needs_update
+from veltrix.ops.setup.server.update import (
+    BACKUPS,
+    back_up_before_update,
+    needs_update,
+    require_startable_units,
+)
 from veltrix.ports.errors import Unavailable
 
 PROGRAM: Final = Path("/opt/veltrix/bin/veltrix")
@@ -74,15 +80,15 @@ def plan(
         yield from _caddy_files(config)
     yield from _unit_files(config)
     yield command("systemctl daemon-reload")
+    if config.replica.url and installation_problem():
+        yield Step(f"Download Litestream {RELEASE}", partial(install_litestream, _BIN / "litestream"))
     if needs_update(data):
+        yield Step(f"Check that the units let {__version__} start", require_startable_units)
         yield command("systemctl stop veltrix")
         yield Step(f"Back up the data before {__version__} converts it", partial(back_up_before_update, data))
-    if config.replica.url:
-        if not shutil.which("litestream"):
-            yield Step(f"Download Litestream {RELEASE}", partial(install_litestream, _BIN / "litestream"))
-        if not data.is_key_saved():
-            yield Step("Check that the replica need not be restored first", _refuse_empty_machine)
-            yield Step("Show the master key, for you to save", save_key)
+    if config.replica.url and not data.is_key_saved():
+        yield Step("Check that the replica need not be restored first", _refuse_empty_machine)
+        yield Step("Show the master key, for you to save", save_key)
     yield Step("Start Veltrix, or restart it after a change", partial(_start, data))
     yield command("systemctl enable --now veltrix veltrix-backup.timer")
     if has_caddy:

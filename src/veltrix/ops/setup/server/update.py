@@ -1,4 +1,4 @@
-"""Backs up the data of an earlier version, before the installed version converts the data."""
+"""What `veltrix setup` does before the installed version converts the data of an earlier version."""
 
 from __future__ import annotations
 
@@ -16,6 +16,8 @@ from veltrix.ports.errors import Mismatch, Unavailable
 BACKUPS: Final = Path("/var/backups/veltrix")
 _BEFORE: Final = BACKUPS / "before"
 """The file that names the backup from before the latest update."""
+_SETUID_CALLS: Final = frozenset({"setgid", "setuid", "setresgid", "setresuid"})
+"""The system calls of systemd's group `@setuid` with which uvloop starts a child process."""
 
 
 def needs_update(data: DataDirectory) -> bool:
@@ -26,6 +28,21 @@ def needs_update(data: DataDirectory) -> bool:
             "the backup from before the update"
         )
     return data.log.exists() and data.version != __version__
+
+
+def require_startable_units() -> None:
+    """Raise `Mismatch` if a unit that the operator has kept or extended forbids starting child processes."""
+    for unit in ("veltrix.service", "veltrix-backup.service"):
+        line = ["systemctl", "show", "--value", "--property=SystemCallFilter", unit]
+        shown = subprocess.run(line, capture_output=True, text=True, check=False).stdout.strip()  # noqa: S603 - our own arguments
+        # systemd lists the allowed calls, or after a "~" the forbidden ones.
+        calls = set(shown.removeprefix("~").split())
+        if calls and (_SETUID_CALLS & calls if shown.startswith("~") else _SETUID_CALLS - calls):
+            raise Mismatch(
+                f"{unit} forbids system calls that Veltrix needs, so the data is unchanged; add the line "
+                f"SystemCallFilter=@setuid after the other filters that `systemctl cat {unit}` shows, and "
+                "run veltrix setup again"
+            )
 
 
 def back_up_before_update(data: DataDirectory) -> None:

@@ -16,7 +16,7 @@ import pytest
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.e2e.running import until
 from tests.support.replica.replicating import newest_session, replicating, wait_until_caught_up
-from tests.support.replica.storage import path_with_old_litestream, replica_settings
+from tests.support.replica.storage import replica_settings
 from veltrix.adapters.sqlite import DocumentsFile, SqliteVault
 from veltrix.adapters.sqlite.litestream.manifest import read_manifest
 from veltrix.adapters.sqlite.litestream.program import ReplicatedFile
@@ -38,13 +38,9 @@ CHECKPOINT_PAGES_BY_FILE = {
 }
 
 
-both_versions = pytest.mark.parametrize("replica", ["current", "0.5.10"], indirect=True)
-
-
 @pytest.fixture
-async def replica(request, tmp_path, monkeypatch):
-    is_old = getattr(request, "param", "") == "0.5.10"
-    monkeypatch.setenv("PATH", path_with_old_litestream() if is_old else replica_settings(tmp_path)["PATH"])
+async def replica(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", replica_settings(tmp_path)["PATH"])
     monkeypatch.setattr("veltrix.adapters.sqlite.litestream.replicator.REPLICA_RETRY_S", 0.1)
     monkeypatch.setattr(limits, "REPLICA_SYNC_S", 0.1)
     await (await SqliteVault.open(tmp_path / "data/vault.db")).close()
@@ -79,7 +75,6 @@ def files_with_key(directory, key):
     return matches
 
 
-@both_versions
 def test_no_transaction_is_lost_at_a_checkpoint(replica, tmp_path):
     """Each WAL restart changes the salt in the WAL header.
 
@@ -102,7 +97,6 @@ def test_no_transaction_is_lost_at_a_checkpoint(replica, tmp_path):
             assert set(restored.execute("SELECT * FROM rows")) == set(log.execute("SELECT * FROM rows"))
 
 
-@both_versions
 async def test_destroyed_key_is_in_no_local_or_replica_file_after_retention(replica, tmp_path, monkeypatch):
     monkeypatch.setattr(limits, "REPLICA_SNAPSHOT_S", 6.0)
     monkeypatch.setattr(limits, "REPLICA_COMPACTION_S", 0.1)
@@ -245,13 +239,11 @@ async def test_of_two_restored_copies_the_later_one_owns_the_replica(replica, tm
     assert replica.sessions()[-1] == Claim.load(later.directory).session
 
 
-@pytest.mark.parametrize(("version", "is_accepted"), [("v0.5.25", True), ("0.5.12", False), ("0.6.0", False)])
-def test_later_patch_releases_of_litestream_are_accepted(tmp_path, monkeypatch, version, is_accepted):
-    """Releases between 0.5.10 and the current one are refused, because their checkpoint behaviour is
-    untested.
-    """
+@pytest.mark.parametrize(("version", "is_accepted"), [("v0.5.25", True), ("0.5.10", False), ("0.6.0", False)])
+def test_only_later_patch_releases_of_litestream_are_accepted(tmp_path, monkeypatch, version, is_accepted):
     (tmp_path / "litestream").write_text(f"#!/bin/sh\necho {version}")
     (tmp_path / "litestream").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
-    with nullcontext() if is_accepted else pytest.raises(Unavailable, match="needs Litestream"):
+    refusal = f"needs Litestream .* unsupported version {version}; .* veltrix setup"
+    with nullcontext() if is_accepted else pytest.raises(Unavailable, match=refusal):
         replica_in(tmp_path / "data")

@@ -1,14 +1,13 @@
-"""Tests that SQLite replication survives interrupted uploads, with the old Litestream 0.5.10 and a real SFTP
-server (SeaweedFS).
+"""Tests that SQLite replication survives interrupted uploads, with a real SFTP server (SeaweedFS).
 
-That version can leave truncated files on the server. Litestream uploads transactions at level 0, compacts
+A stored replica can have truncated files. Litestream uploads transactions at level 0, compacts
 them into levels 1 and 2, and stores full copies at level `SNAPSHOT_LEVEL`. A session is one run of
 Litestream, with its own folder. A trial restore is the replicator's periodic check of the replica.
 """
 
 import asyncio
 import sqlite3
-from contextlib import ExitStack, closing, suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from urllib.parse import urlsplit
@@ -19,12 +18,11 @@ from anyio.from_thread import start_blocking_portal
 from tests.support.e2e.running import until
 from tests.support.replica.damage import add_spare_page, damage_spare_page
 from tests.support.replica.replicating import newest_session, replicating, wait_until_caught_up
-from tests.support.replica.storage import path_with_old_litestream, running_s3_server
-from veltrix.adapters.sqlite.litestream.legacy import GuardedCheckpoints, is_complete
-from veltrix.adapters.sqlite.litestream.manifest import LOG, Manifest, write_manifest
+from tests.support.replica.storage import replica_settings, running_s3_server
+from veltrix.adapters.sqlite.litestream.incomplete_uploads import is_complete
+from veltrix.adapters.sqlite.litestream.manifest import LOG, VAULT
 from veltrix.adapters.sqlite.litestream.program import SNAPSHOT_LEVEL, Litestream, ReplicatedFile
 from veltrix.adapters.sqlite.litestream.replica import Replica
-from veltrix.adapters.sqlite.litestream.state import Session
 from veltrix.adapters.sqlite.litestream.storage import DirectoryStorage, SftpStorage
 from veltrix.adapters.sqlite.litestream.trial import run_trial_restore
 from veltrix.domain import limits
@@ -74,12 +72,13 @@ class ReplicatedLog:
         self.network = network
         files = {
             name: ReplicatedFile(self.log.with_name(name), storage, checkpoint_pages=50)
-            for name in (LOG, "documents.db")
+            for name in (LOG, VAULT, "documents.db")
         }
         self.replica = Replica(files, retention_s=NEVER_S)
         self.log.parent.mkdir()
-        with closing(sqlite3.connect(files["documents.db"].path)) as documents:
-            documents.execute("PRAGMA journal_mode = WAL")
+        for file in files.values():
+            with closing(sqlite3.connect(file.path)) as database:
+                database.execute("PRAGMA journal_mode = WAL")
         self._tables = 0
         self.write()
 
@@ -167,7 +166,7 @@ async def replica(server, tmp_path, monkeypatch):
     file.
     """
     variables, network, port = server
-    monkeypatch.setenv("PATH", path_with_old_litestream())
+    monkeypatch.setenv("PATH", replica_settings(tmp_path)["PATH"])
     monkeypatch.setattr(limits, "REPLICA_SYNC_S", 0.1)
     monkeypatch.setattr("veltrix.adapters.sqlite.litestream.replicator.REPLICA_RETRY_S", 0.1)
     monkeypatch.setattr(limits, "REPLICA_SNAPSHOT_S", NEVER_S)
@@ -183,46 +182,7 @@ async def replica(server, tmp_path, monkeypatch):
         yield ReplicatedLog(tmp_path, storage, network)
 
 
-async def test_a_wal_restart_breaks_a_running_snapshot(replica, monkeypatch):
-    """Because of this failure, the guard treats a snapshot as pending from startup.
-
-    The next start retries it.
-    """
-    pending = []
-
-    def restart_during_the_snapshot():
-        if b"writeLTXFromDB" not in daemon.request("/debug/pprof/goroutine?debug=1", None, 60):
-            replica.network.fault = restart_during_the_snapshot
-            return
-        pending.append(guard.is_snapshot_pending(daemon, LOG))
-        guard.restart_wal(daemon, LOG)
-
-    def has_failed():
-        try:
-            daemon.require_running()
-        except Unavailable as error:
-            return "write snapshot ltx: read page" in str(error)
-
-    monkeypatch.setattr("veltrix.adapters.sqlite.litestream.legacy.WAL_FILE_MAX_BYTES", 0)
-    litestream = replica.replica.litestream(Session())
-    with ExitStack() as stack:
-        guard = GuardedCheckpoints(litestream, stack)
-        replica.write(LARGE_WRITE_BYTES)
-        with litestream.daemon(guard) as daemon:
-            pending.append(guard.is_snapshot_pending(daemon, LOG))
-            replica.network.fault = restart_during_the_snapshot
-            daemon.capture(replica.log, 60)
-            await until(has_failed, "the failure")
-    assert pending == [True, True]
-    assert replica.uploads(SNAPSHOT_LEVEL)
-    assert not replica.has_complete(SNAPSHOT_LEVEL)
-    write_manifest(replica.log, Manifest(at_ms=0, transactions={}))
-    await replica.run()
-    replica.check_restore()
-
-
 async def test_a_lost_connection_leaves_no_gap(replica):
-    """Left running, Litestream would continue after the incomplete file."""
     with replica.replicating() as replicator:
         await replica.replicate_a_write(replicator)
         await until(lambda: replica.has_complete(SNAPSHOT_LEVEL), "the snapshot")
