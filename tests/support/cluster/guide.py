@@ -18,7 +18,7 @@ import httpx2
 from aiosmtpd.smtp import SMTP, AuthResult
 
 from tests.support.cluster.machines import NAMES, OUTSIDER, PROVIDERS, Machines
-from tests.support.cluster.releases import released_file
+from tests.support.cluster.releases import COMMIT_OF_1_0_0, released_file
 from tests.support.cluster.shared_cores import drop_ins
 from tests.support.docs import pages
 from tests.support.docs.server.debian import install
@@ -47,7 +47,9 @@ MANUAL_STEPS = (
 def blocks(heading, language="sh"):
     """Return the code blocks in one section of the guide."""
     text = (
-        released_file("1.0.0", "docs/operators/cluster.md") if heading in MANUAL_STEPS else pages.read(GUIDE)
+        released_file(COMMIT_OF_1_0_0, "docs/operators/cluster.md")
+        if heading in MANUAL_STEPS
+        else pages.read(GUIDE)
     )
     section = pages.section(text, heading)
     return [block.text for block in pages.blocks(section) if block.info == (language,)]

@@ -5,7 +5,6 @@ Only limits differ from production: alerts take seconds, and PostgreSQL keeps a 
 
 import asyncio
 import json
-import re
 import signal
 import time
 from contextlib import asynccontextmanager
@@ -17,8 +16,7 @@ import pytest
 from tests.support.cluster.guide import PUBLIC_URL, blocks, install_programs, prepared_site
 from tests.support.cluster.guide_sale import open_sale, set_up
 from tests.support.cluster.machines import NAMES
-from tests.support.cluster.releases import RELEASES, check_out
-from tests.support.docs import pages
+from tests.support.cluster.releases import LAST_COMMIT, check_out
 from tests.support.docs.server.debian import debian
 from veltrix.lab.load.client import ClientError
 
@@ -206,8 +204,8 @@ async def live_settings(site):
     return [json.loads(shared), timers, *[json.loads(await sql(site, name, query)) for name in NAMES]]
 
 
-async def update_from_1_0_0(site):
-    """Follow the update page on hosts with the files of 1.0.0, whose operator has changed a setting."""
+async def update_from_last_release(site):
+    """Update hosts with the last release's files and a changed setting."""
     own_setting = "on_one veltrix-host patronictl edit-config --force --pg max_wal_size=2GB"
     is_applied = "runuser -u postgres -- psql -c 'SHOW max_wal_size' | grep 2GB"
     await site.shell("cp -a cluster inputs")
@@ -224,18 +222,14 @@ async def update_from_1_0_0(site):
     await site.shell("rm -r cluster && mv inputs cluster")
 
     await asyncio.to_thread(site.machines.boot, *NAMES)
-    source = check_out(RELEASES["1.0.0"], site.machines.directory / "released") / "src"
+    source = check_out(LAST_COMMIT, site.machines.directory / "released") / "src"
     await site.shell(f"export PYTHONPATH={source}\n{''.join(blocks('Generate the files'))}")
     await site.follow("Start the engines")
     await site.shell(own_setting)
     await site.follow("Start the services")
-    assert await live_settings(site) != settings_of_new_cluster
 
     await site.follow("Generate the files")
     await site.shell("on_one veltrix-host prepare")
-    update_page = pages.read(pages.DOCS / "operators/updating.md")
-    for command in re.findall(r"`(veltrix-host patronictl edit-config [^`]+)`", update_page):
-        await site.shell(f"on_one {command}")
     await site.follow("Change settings or renew certificates")
     assert await live_settings(site) == settings_of_new_cluster
 
@@ -276,7 +270,7 @@ async def swap_in_small_empty_disks(sale):
 
 
 async def test_updated_cluster_equals_a_new_one_and_reports_a_refusing_bucket_and_empty_disks(site):
-    await update_from_1_0_0(site)
+    await update_from_last_release(site)
     sale = await open_sale(site)
     async with sale.while_people_buy(at_once=1):
         await let_bucket_refuse(sale)

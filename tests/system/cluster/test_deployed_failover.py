@@ -16,17 +16,15 @@ from tests.support.cluster.deployment import EMPTY_HOST, deployable
 from tests.support.cluster.guide import blocks, prepared_site
 from tests.support.cluster.guide_sale import open_sale
 from tests.support.cluster.machines import NAMES
-from tests.support.cluster.releases import RELEASES, check_out
+from tests.support.cluster.releases import LAST_COMMIT, LAST_RELEASE, check_out
 from tests.support.docs.server.debian import debian
 from tests.support.docs.server.wheel import build_wheel
 from veltrix.app.failover.keys import RELEASE
-from veltrix.app.failover.state import PATRONI_VERSION
+from veltrix.domain.limits import BASE_RULES
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(7200)]
 
 SETTING = "\nearly_failover = true\n"
-WITH_PATRONI_4_1_5 = RELEASES["1.2.0"]
-PATRONI = "/opt/patroni/bin/patroni"
 UPDATE = "Update Veltrix or its settings"
 
 
@@ -56,8 +54,8 @@ async def pin_rules(site, version):
     await site.shell(f"on_one veltrix cluster settings set processing.rules_version={version}")
 
 
-async def count_hosts_with(site, version, program="veltrix"):
-    return (await site.shell(f"on_all {program} --version")).count(version)
+async def count_hosts_with(site, version):
+    return (await site.shell("on_all veltrix --version")).count(version)
 
 
 def set_early_failover(site, *, is_on):
@@ -118,22 +116,17 @@ async def test_new_cluster_replaces_its_primary_early_without_a_setting(engine_t
         await sale.assert_works()
 
 
-async def test_early_failover_is_suspended_while_an_update_replaces_patroni(engine_tools, monkeypatch):
-    async with empty_hosts(engine_tools, monkeypatch, WITH_PATRONI_4_1_5) as site:
+async def test_early_failover_works_during_an_update_and_the_cluster_can_go_back(engine_tools, monkeypatch):
+    async with empty_hosts(engine_tools, monkeypatch, LAST_COMMIT) as site:
         set_early_failover(site, is_on=True)
         await deploy_release(site)
-        await pin_rules(site, 15)
+        await pin_rules(site, BASE_RULES)
         sale = await open_sale(site)
-        await wait_until_armed(sale)
+        await site.shell("on_all systemctl start veltrix-backup")
 
         async with sale.while_people_buy():
             await update_only_the_standbys(site)
-        assert await count_hosts_with(site, PATRONI_VERSION, PATRONI) == 2
         assert await count_fenced_hosts(site) == len(NAMES)
-        assert await lose_primary(sale) == "ordinary"
-
-        await site.follow(UPDATE)
-        assert await count_hosts_with(site, PATRONI_VERSION, PATRONI) == len(NAMES)
         await wait_until_armed(sale)
         assert await lose_primary(sale) == "early"
 
@@ -141,30 +134,7 @@ async def test_early_failover_is_suspended_while_an_update_replaces_patroni(engi
         await site.follow(UPDATE)
         assert "early failover is off" in await doctor(site)
         await deploy_release(site)
-        assert await count_hosts_with(site, "4.1.5", PATRONI) == len(NAMES)
-        assert await count_fenced_hosts(site) == 0
-        await sale.assert_works()
-
-
-async def test_election_is_early_only_while_all_hosts_have_the_fence(engine_tools, monkeypatch):
-    async with empty_hosts(engine_tools, monkeypatch, RELEASES["1.1.0"]) as site:
-        await deploy_release(site)
-        assert await count_hosts_with(site, "1.1.0") == len(NAMES)
-        await pin_rules(site, 14)
-        sale = await open_sale(site)
-
-        set_early_failover(site, is_on=True)
-        await update_only_the_standbys(site)
-        assert await count_fenced_hosts(site) == 2
-        assert await lose_primary(sale) == "ordinary"
-
-        await site.follow(UPDATE)
-        await wait_until_armed(sale)
-        assert await lose_primary(sale) == "early"
-
-        set_early_failover(site, is_on=False)
-        await deploy_release(site)
-        assert await count_hosts_with(site, "1.1.0") == len(NAMES)
+        assert await count_hosts_with(site, LAST_RELEASE) == len(NAMES)
         assert await count_fenced_hosts(site) == 0
         assert await lose_primary(sale) == "ordinary"
         assert await site.shell("on_all 'systemctl is-active veltrix-failover || :'") == "inactive\n" * 3

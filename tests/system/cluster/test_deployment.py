@@ -22,7 +22,7 @@ from tests.support.cluster.guide_sale import open_sale
 from tests.support.cluster.machines import NAMES, OUTSIDER
 from tests.support.cluster.mirror import GRAFANA_CALLS
 from tests.support.cluster.paying_browsers import paying_browsers
-from tests.support.cluster.releases import RELEASES, check_out
+from tests.support.cluster.releases import LAST_COMMIT, LAST_RELEASE, check_out
 from tests.support.docs import pages
 from tests.support.docs.server.debian import debian
 from veltrix.ops.setup.cluster_files.passwords import DATABASE_ROLES, Passwords
@@ -280,7 +280,7 @@ async def test_empty_hosts_become_a_cluster_that_sells_during_routine_work(
 async def set_up_release(site, checkout):
     await site.shell(f"export PYTHONPATH={checkout}/src\n{''.join(blocks('Generate the files'))}")
     await site.follow("Start the engines", "Start the services")
-    assert "1.0.0" in await site.shell("on_one veltrix --version")
+    assert LAST_RELEASE in await site.shell("on_one veltrix --version")
 
 
 async def adopt_and_update(sale, record):
@@ -333,10 +333,10 @@ async def assert_restore_named_all_unreadable_orders(site, output):
     assert "VERDICT FAIL: stored data cannot be decrypted;" in await refusal_of(site, "on_one veltrix audit")
 
 
-async def test_cluster_of_1_0_0_is_adopted_and_upgraded_and_restores_its_old_backup(
+async def test_manually_installed_cluster_is_adopted_and_upgraded_and_restores_its_old_backup(
     directory, engine_tools, monkeypatch, record_property
 ):
-    checkout = check_out(RELEASES["1.0.0"], directory / "released", ".")
+    checkout = check_out(LAST_COMMIT, directory / "released", ".")
     with debian(directory / "debian", "bookworm", EMPTY_HOST) as image:
         install_programs(image, engine_tools, checkout)
         async with (

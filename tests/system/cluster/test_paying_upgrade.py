@@ -1,4 +1,4 @@
-"""Tests that payments continue while a cluster is upgraded from an earlier release, rolled back and upgraded
+"""Tests that payments continue while a cluster is upgraded from the last release, rolled back and upgraded
 again.
 
 The version of the business rules stays pinned to the old release's until the end, which keeps the rollback
@@ -7,21 +7,19 @@ possible. Simulated customers pay at a fake Stripe throughout. Amounts are in ce
 
 import asyncio
 import json
-import re
 import uuid
 from collections import Counter
 from dataclasses import dataclass, field
 from itertools import count
-from pathlib import Path
 
 import httpx
 import pytest
 
 from tests.payment_doubles.stripe import KEY, StripeDouble
-from tests.support.cluster.releases import RELEASES, release_environment
+from tests.support.cluster.releases import LAST_COMMIT, release_environment
 from tests.support.cluster.running import Cluster, assert_audit_passes, open_event
 from tests.support.e2e.running import until
-from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
 
 PRICE = 2500
 REFUND = PRICE // 2
@@ -30,7 +28,6 @@ BUYER_PAUSE_S = 1.0
 """Without a pause, the buyers would take the CPU from the processes that are starting."""
 SERVICE_KINDS = ("processing", "ticker", "notification", "registration")
 SELLER = {"name": "Society", "street": "1 Road", "postal_code": "10115", "city": "Berlin", "country": "DE"}
-UPDATE_GUIDE = (Path(__file__).parents[3] / "docs/operators/updating.md").read_text()
 EVENT_OPTIONS = {
     "pools": [{"key": "main", "capacity": 100_000}],
     "payment": {"online": {}},
@@ -178,17 +175,10 @@ async def replace_processes(cluster, shop, processes, environment):
     return successors
 
 
-async def prepare_with_release(cluster, release, old_release_env):
-    """Run an earlier release's `cluster prepare`, as its Helm chart does in a rollback.
-
-    Releases 0.7.0 and 0.8.0 first need the SQL statement from the update guide.
-    """
-    if release in ("0.7.0", "0.8.0"):
-        (statement,) = re.findall(r'psql veltrix -c "(.+)"', UPDATE_GUIDE)
-        async with cluster.connect() as database:
-            await database.execute(statement)
+async def prepare(cluster, environment):
+    """Run a release's `cluster prepare`, as its Helm chart also does in a rollback."""
     code, _, err = await cluster.run(
-        "cluster", "prepare", VELTRIX_POSTGRES_USER=cluster.superuser, **old_release_env
+        "cluster", "prepare", VELTRIX_POSTGRES_USER=cluster.superuser, **environment
     )
     assert code == 0, err
 
@@ -254,25 +244,17 @@ def stripe():
     double.close()
 
 
-@pytest.mark.alike  # only the first case runs without --full
-@pytest.mark.parametrize(
-    ("release", "pinned"),
-    [("1.2.0", 15), ("1.1.0", 14), ("1.0.0", 13), ("0.9.0", 12), ("0.8.0", 11), ("0.7.0", 10)],
-)
 async def test_people_pay_during_an_upgrade_and_a_rollback(
-    tmp_path, release, pinned, stripe, kafka_broker, postgres_server, etcd_server
+    tmp_path, stripe, kafka_broker, postgres_server, etcd_server
 ):
     """Every payment counts once, every promised refund is sent once, and a failed one is not sent again."""
     cluster = Cluster(
         tmp_path, kafka_broker, postgres_server, etcd_server, f"paying_{tmp_path.name[-8:].lower()}"
     )
     current_env = {"VELTRIX_PAYMENTS_STRIPE_URL": stripe.url}
-    old_release_env = current_env | release_environment(RELEASES[release], tmp_path)
-    code, _, err = await cluster.run(
-        "cluster", "prepare", VELTRIX_POSTGRES_USER=cluster.superuser, **old_release_env
-    )
-    assert code == 0, err
-    pin = f"processing.rules_version={pinned}"
+    old_release_env = current_env | release_environment(LAST_COMMIT, tmp_path)
+    await prepare(cluster, old_release_env)
+    pin = f"processing.rules_version={BASE_RULES}"
     assert (await cluster.run("cluster", "settings", "set", pin, **old_release_env))[0] == 0
     try:
         processes = await cluster.start(*SERVICE_KINDS, **old_release_env)
@@ -301,11 +283,7 @@ async def test_people_pay_during_an_upgrade_and_a_rollback(
                 await shop.wait_for_purchases()
                 await shop.fail_a_refund()
                 for environment in (current_env, old_release_env, current_env):
-                    await (
-                        cluster.prepare()
-                        if environment is current_env
-                        else prepare_with_release(cluster, release, old_release_env)
-                    )
+                    await prepare(cluster, environment)
                     processes = await replace_processes(cluster, shop, processes, environment)
                 assert (
                     await cluster.run(

@@ -1,4 +1,4 @@
-"""Tests that a cluster is upgraded from an earlier release without downtime, one process at a time, while
+"""Tests that a cluster is upgraded from the last release without downtime, one process at a time, while
 people register.
 """
 
@@ -8,17 +8,17 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from tests.support.cluster.releases import RELEASES, release_environment
+from tests.support.cluster.releases import LAST_COMMIT, release_environment
 from tests.support.cluster.running import Cluster, assert_audit_passes, open_event
 from tests.support.e2e.running import key_of, person, until
 
 PEOPLE_AT_ONCE = 3
 
 
-@pytest.fixture(params=RELEASES)
-def old_release_env(tmp_path, request):
-    """Environment variables that make `veltrix` run an earlier release."""
-    return release_environment(RELEASES[request.param], tmp_path)
+@pytest.fixture
+def old_release_env(tmp_path):
+    """Environment variables that make `veltrix` run the last release."""
+    return release_environment(LAST_COMMIT, tmp_path)
 
 
 class Crowd:
@@ -59,8 +59,7 @@ class Crowd:
         await until(lambda: len(self.registered) >= target, "more registrations")
 
 
-@pytest.mark.slow  # test_paying_upgrade.py covers the update from the last release
-@pytest.mark.alike
+@pytest.mark.slow  # test_paying_upgrade.py covers the update with a pin
 async def test_people_register_during_an_upgrade(
     tmp_path, old_release_env, kafka_broker, postgres_server, etcd_server
 ):

@@ -18,7 +18,7 @@ import yaml
 import veltrix
 from tests.support.cluster.guide import PUBLIC_NAME, Mailbox, mail_server
 from tests.support.cluster.paying_browsers import paying_browsers
-from tests.support.cluster.releases import RELEASES, check_out
+from tests.support.cluster.releases import LAST_COMMIT, LAST_RELEASE, check_out
 from tests.support.console.browsing import Browser
 from tests.support.deploy.kubernetes import running_node
 from tests.support.deploy.secured_engines import secured_engines
@@ -41,15 +41,15 @@ MONITORING = "--set monitoring.prometheusOperator=true --set monitoring.dashboar
 
 @pytest.fixture(scope="module")
 def released(images):
-    """The folder deploy/ of 1.0.0, whose image is built."""
-    checkout = check_out(RELEASES["1.0.0"], images.directory / "released", ".")
-    images.build_veltrix(checkout, "1.0.0")
+    """The folder deploy/ of the last release, whose image is built."""
+    checkout = check_out(LAST_COMMIT, images.directory / "released", ".")
+    images.build_veltrix(checkout, LAST_RELEASE)
     return checkout / "deploy"
 
 
 @pytest.fixture(scope="module")
 def shared_node(images, released):
-    with running_node(images, "veltrix:1.0.0", f"veltrix:{veltrix.__version__}") as node:
+    with running_node(images, f"veltrix:{LAST_RELEASE}", f"veltrix:{veltrix.__version__}") as node:
         yield node
 
 

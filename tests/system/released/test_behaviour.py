@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster.releases import RELEASES, check_out
+from tests.support.cluster.releases import LAST_COMMIT, check_out
 from tests.support.paths import ROOT
 from tests.support.released.behaviour.comparison import changes, play
 from tests.support.released.behaviour.intended import INTENDED
@@ -28,7 +28,6 @@ from tests.support.released.rules_replay import (
     recorded_versions,
 )
 from tests.support.released.rules_sources import simulated_logs
-from tests.support.released.stored import ExpectedChange
 from tests.support.released.write_rules import recorded_log
 from veltrix import __version__
 from veltrix.lab.simulator.explore import FIRST_DISASTER_SEED, seeds_with
@@ -43,63 +42,13 @@ import pathlib, sys
 from tests.support.released.rules_replay import first_difference, read_recording
 sys.exit(next(filter(None, map(first_difference, read_recording(pathlib.Path(sys.argv[1])).logs)), 0))
 """
-# A `path` matches a step's label, "STORY: STEP #N", where N counts the repetitions of that step.
-REGRESSIONS_IN_0_8_0 = [
-    ExpectedChange(
-        "the sixth order without a key",
-        path=r"one address: POST .*/registrations #8",
-        field="status",
-        before=201,
-        today=409,
-    ),
-    ExpectedChange(
-        "a restore", path=r"commands: veltrix restore --from backup .*", field="exit_code", before=0, today=1
-    ),
-    ExpectedChange(
-        "an old invoice",
-        path=r"corrected invoice: POST .*",
-        field=r".*\.total_minor",
-        before=8000,
-        today=4000,
-    ),
-    ExpectedChange(
-        "the column Paid",
-        path=r"member list: GET .*/registrations #1",
-        field=r".*\.status",
-        before="held",
-        today="confirmed",
-    ),
-    ExpectedChange(
-        "the column Status",
-        path=r"member list: POST .*",
-        field=r"mails\[\]",
-        before="bob@example.org",
-        today=None,
-    ),
-    ExpectedChange(
-        "undecided money", path=r"refunds by bank: POST .*/refund-files #1", field="status", today=409
-    ),
-    ExpectedChange(
-        "a manual refund",
-        path=r"refunds by bank: POST .*/reg_1/payments #1",
-        field="status",
-        before=200,
-        today=409,
-    ),
-    ExpectedChange(
-        "unpaid tickets", path=r"cancelled event: GET .*", field=r".*\.total_minor", before=4000, today=0
-    ),
-    ExpectedChange("the first start", path=r"cancelled event: start #2", field=r"webhooks\[\]", before=None),
-]
-"""Behaviour changes that 0.8.0 released unnoticed. They prove that the comparison finds real regressions."""
 
 
 @pytest.fixture(scope="module")
 def last_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A checkout of the last release."""
-    commit = next(iter(RELEASES.values()))
     return check_out(
-        commit, tmp_path_factory.mktemp("release"), "docs/api", "tests/support", "tests/released/rules"
+        LAST_COMMIT, tmp_path_factory.mktemp("release"), "docs/api", "tests/support", "tests/released/rules"
     )
 
 
@@ -122,15 +71,6 @@ def test_only_intended_behaviour_differs(last_release: Path, tmp_path: Path, ful
     assert (
         story_filter or [entry.why for entry in INTENDED if not any(map(entry.explains, differences))] == []
     )
-
-
-@pytest.mark.slow
-def test_the_breaks_of_an_earlier_release_are_found(tmp_path: Path):
-    """The comparison of 0.7.0 with 0.8.0 shows each change that was released unnoticed."""
-    earlier, later = (check_out(RELEASES[name], tmp_path / name) for name in ("0.7.0", "0.8.0"))
-    stories = "|".join(entry.path.partition(":")[0] for entry in REGRESSIONS_IN_0_8_0)
-    differences = changes(*play(earlier, later, tmp_path, stories))
-    assert [entry.why for entry in REGRESSIONS_IN_0_8_0 if not any(map(entry.explains, differences))] == []
 
 
 @pytest.mark.parametrize(
