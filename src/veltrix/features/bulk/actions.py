@@ -33,7 +33,7 @@ from veltrix.features.bulk.ticket_discontinuation import (
     DiscontinuationProgress,
     TicketDiscontinuation,
     discontinuation_refund_minor,
-    discontinuation_requests,
+    discontinuation_request,
 )
 from veltrix.features.messaging.message_schemas import Texts, validate_message_texts
 from veltrix.features.registrations.applications import DeclineNote
@@ -45,7 +45,6 @@ from veltrix.features.registrations.selections import (
     select_registration_ids,
 )
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.jobs.api_requests import JobApiClient
 from veltrix.foundation.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.foundation.jobs.steps import At, NextStep, Step
@@ -234,13 +233,11 @@ class BulkActionOperations:
     def __init__(
         self,
         signer: Signer,
-        gateway: CommandGateway,
         notification: NotificationPorts,
         jobs: JobRunner,
         job_kind: JobKind[ActionParams, ActionProgress],
     ) -> None:
         self._signer = signer
-        self._gateway = gateway
         self._notification = notification
         self._jobs = jobs
         self._job_kind = job_kind
@@ -272,8 +269,7 @@ class BulkActionOperations:
             )
             body.to = body.to if is_move else ""
             self._check_message(body)
-            statuses = ACTIVE
-            body.people = {"category": body.ticket_type, "status": ",".join(sorted(statuses))}
+            body.people = {"category": body.ticket_type, "status": ",".join(sorted(ACTIVE))}
         if body.action is Action.CHECK_IN:
             require_scope(key, Scope.CHECK_IN)
         if body.action is Action.RETURN_PART and body.percent is None:
@@ -409,14 +405,12 @@ class BulkActions:
         progress = context.progress
         unsent_refunds = await self._refund_problems.find_unsendable(context.organizer)
         day = cached_event.event.spec.current_day(self._ports.clock.now_ms())
-        head = await self._ports.queries.head(cached_event.partition)
-        rules = head.rules_version if head else limits.NEWEST_RULES
         async for page in read_registrations(self._ports.queries, context.event, ids):
             for registration in page:
                 if retried_refunds := await self._refunds_to_retry(params, cached_event.event, registration):
                     progress.refund_minor = (progress.refund_minor or 0) + sum(retried_refunds.values())
                 if retried_refunds or _add_to_preview(
-                    params, progress, cached_event.event, registration, unsent_refunds, day, rules
+                    params, progress, cached_event.event, registration, unsent_refunds, day
                 ):
                     # Waitlisted orders go first, so that none is promoted to a freed seat.
                     goes_last = params.action in DISCONTINUATIONS and not registration.waits()
@@ -500,10 +494,8 @@ class BulkActions:
         plan = _RegistrationPlan(registration.id, registration.version)
         action = params.action
         if action in DISCONTINUATIONS:
-            at_once = await self._discontinuation.can_change_at_once(event)
-            plan.requests = discontinuation_requests(
-                registration, params.ticket_type, params.to, at_once=at_once
-            )
+            if request := discontinuation_request(registration, params.ticket_type, params.to):
+                plan.requests = [request]
         elif action is Action.RETURN_MONEY:
             refund_options = {
                 name: value for name in ("from_day", "unused") if (value := getattr(params, name))
@@ -583,19 +575,18 @@ def _add_to_preview(
     registration: Registration,
     unsent_refunds: UnsentRefundAmounts,
     day: Day | None,
-    rules: int,
 ) -> bool:
     """Return whether the action applies to the registration, and if so add its amounts to `progress`."""
     if params.from_day or params.unused:  # also selects orders whose partial refund is 0
         if event.status is not EventStatus.CANCELLED or not granted_refund_minor(event, registration):
             return False
-        refund_minor = remainder_refund_minor(event, registration, params.from_day or "", rules)
+        refund_minor = remainder_refund_minor(event, registration, params.from_day or "")
         progress.add_refund(
             refund_minor, min(refund_minor, unsent_refunds.unsendable_minor(registration, cancelled=True))
         )
     elif params.action in _REFUND_ACTIONS:
         percent = (params.percent or 0) if params.action is Action.RETURN_PART else 0
-        if not (refund_minor := granted_refund_minor(event, registration, percent, rules)):
+        if not (refund_minor := granted_refund_minor(event, registration, percent)):
             return False
         unsent_minor = unsent_refunds.unsendable_minor(
             registration, cancelled=event.status is EventStatus.CANCELLED, percent=percent

@@ -21,7 +21,6 @@ from veltrix.domain.statement import statement_of, with_changed_tickets
 from veltrix.domain.values import replace
 from veltrix.features.bulk.job_reports import ReportProgress
 from veltrix.features.messaging.message_schemas import Texts
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.jobs.api_requests import JobApiClient
 from veltrix.foundation.jobs.runner import AnyJobContext, JobContext
 from veltrix.foundation.schemas.registration_responses import format_timestamp
@@ -58,22 +57,21 @@ def has_ticket_type(registration: Registration, type_key: str) -> bool:
     )
 
 
-def discontinuation_requests(
-    registration: Registration, type_key: str, target_key: str, *, at_once: bool
-) -> list[tuple[str, Any]]:
-    """Return the path and body of the API requests that move a registration's tickets to the target type.
+def discontinuation_request(
+    registration: Registration, type_key: str, target_key: str
+) -> tuple[str, Any] | None:
+    """Return the path and body of the API request that moves a registration's tickets to the target type.
 
-    If `target_key` is empty, the requests cancel the tickets. With `at_once`, which needs rules version 15,
-    one request covers all tickets. Otherwise each ticket gets its own request.
+    If `target_key` is empty, the request cancels the tickets. None if the registration has no such ticket.
     """
-    path = f"/v1/registrations/{registration.id}"
     numbers = [ticket.number for ticket in registration.priced_units() if ticket.ticket_type == type_key]
-    path += "/move" if target_key else "/cancel"
-    body: dict[str, Any] = {"category": target_key} if target_key else {}
-    if at_once and len(numbers) > 1:
-        body |= {"whole_category": True} if target_key else {"together": numbers[1:]}
-        numbers = numbers[:1]  # the request for the first ticket covers the others
-    return [(path, {"seat": number} | body) for number in numbers]
+    if not numbers:
+        return None
+    first, *others = numbers
+    body: dict[str, Any] = {"seat": first} | ({"category": target_key} if target_key else {})
+    if others:
+        body |= {"whole_category": True} if target_key else {"together": others}
+    return f"/v1/registrations/{registration.id}/{'move' if target_key else 'cancel'}", body
 
 
 def discontinuation_refund_minor(
@@ -109,14 +107,9 @@ class DiscontinuationProgress(ReportProgress):
 class TicketDiscontinuation:
     """The idempotent preparations before the first ticket is cancelled or moved."""
 
-    def __init__(self, gateway: CommandGateway, clock: Clock, requests: JobApiClient) -> None:
-        self._gateway = gateway
+    def __init__(self, clock: Clock, requests: JobApiClient) -> None:
         self._clock = clock
         self._api_client = requests
-
-    async def can_change_at_once(self, event: Event) -> bool:
-        """Whether the event's rules version can cancel or move several tickets with one command."""
-        return True
 
     async def prepare(
         self,

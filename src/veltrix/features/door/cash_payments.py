@@ -110,7 +110,6 @@ class DoorPaymentOperations:
             "unknown_event",
             "unknown_registration",
             "scan_reused",
-            "upgrade_in_progress",
             Refusal.PAYMENT_REFUSED,
         ),
     )
@@ -141,7 +140,7 @@ class DoorPaymentOperations:
             registration.person,
             body.amount_minor,
             source=body.source,
-            device=await commands.device(),
+            device=commands.device,
         )
         # A retry must match its first attempt in these values. `offline` is left out, because a phone that
         # lost its network retries the same payment with that flag set.
@@ -184,7 +183,7 @@ class DoorPaymentOperations:
             signed_minor,
             source=MoneySource.AT_DOOR,
             undo=body.undo,
-            device=await commands.device(),
+            device=commands.device,
         )
         is_retry = await self._booking_actions.was_requested(
             request.organizer_key, registration, idempotency_key

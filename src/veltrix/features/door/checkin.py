@@ -91,7 +91,6 @@ class CheckInOperations:
             "unknown_event",
             "invalid_ticket",
             "scan_reused",
-            "upgrade_in_progress",
             Refusal.EVENT_CANCELLED,
             Refusal.UNKNOWN_TICKET,
             Refusal.TICKET_REPLACED,

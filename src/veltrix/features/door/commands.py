@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TypeVar
 
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET
 
 from veltrix.domain.commands import (
     Cancel,
@@ -84,8 +84,9 @@ class DoorCommands:
         event = self.cached_event.event
         return command_id((event.organizer, self.route, event.id, step, self.scan_id))
 
-    async def device(self) -> str | UnsetType:
-        """Return the caller's id as the cashier, or `UNSET` while older business rules cannot record one."""
+    @property
+    def device(self) -> str:
+        """The caller's id, which is recorded as the seller or cashier."""
         return self.request.organizer_key.id
 
     async def submit(self, step: str, command: Command, content: bytes = b"") -> DecidedCommand:
@@ -152,7 +153,7 @@ class DoorCommands:
         reserved_seats = tuple(ticket.seat for ticket in tickets)
         order.slots = slots if any(slots) else UNSET
         order.seats = reserved_seats if any(reserved_seats) else UNSET
-        order.device = await self.device()
+        order.device = self.device
         if spec.payment is not None and spec.payment.at_door:
             order.payment = PaymentMethod.AT_DOOR
         return order
@@ -170,7 +171,7 @@ class DoorCommands:
         due_minor = statement_of(self.cached_event.event, registration).due_minor
         if paid_by and due_minor and registration.payment is not UNSET:
             payment = RecordPayment(
-                registration.id, registration.person, due_minor, source=paid_by, device=await self.device()
+                registration.id, registration.person, due_minor, source=paid_by, device=self.device
             )
             return (await self.submit("pay", payment)).registration or registration
         if registration.status is RegistrationStatus.HELD:
@@ -187,7 +188,7 @@ class DoorCommands:
                 paid_minor,
                 MoneySource.AT_DOOR,
                 accept_less=True,  # nothing is due again, because the tickets are cancelled next
-                device=await self.device(),
+                device=self.device,
             )
             await self.submit("reverse", reversal)
         for index, ticket in registration.indexed(registration.tickets(with_ended=True)):

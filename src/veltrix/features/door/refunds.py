@@ -72,7 +72,6 @@ class DoorRefundOperations:
             "unknown_event",
             "invalid_ticket",
             "scan_reused",
-            "upgrade_in_progress",
             Refusal.UNKNOWN_TICKET,
             Refusal.TICKET_REPLACED,
             Refusal.NOT_ON_LIST,
@@ -192,7 +191,7 @@ async def _record_refunds(
             source,
             payments=tuple(payment.id for payment in payments if payment.source is source),
             only_tickets=ticket_numbers,
-            device=await commands.device(),
+            device=commands.device,
         )
         await commands.submit(source, refund)
 

@@ -19,6 +19,7 @@ from veltrix.domain.accounts.journal import EntryKind
 from veltrix.domain.commands import KIND_OF, JoinOccurrence, Register
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventSpec, EventStatus
+from veltrix.domain.history.devices import records_device
 from veltrix.domain.money.pricing import ticket_types_across_steps
 from veltrix.domain.orders.registration import SEATED, Arrangement, Registration
 from veltrix.domain.outcomes import Refusal
@@ -145,7 +146,6 @@ class DoorSaleOperations:
             "unknown_event",
             "unknown_registration",
             "scan_reused",
-            "upgrade_in_progress",
             Refusal.PAYMENT_REFUSED,
         ),
     )
@@ -193,15 +193,14 @@ class DoorSaleOperations:
         order = await commands.new_order(tickets, body.name, body.email)
         if body.max_total_minor is not None:
             order.max_total_minor = body.max_total_minor
-        if order.device:  # unset under rules versions without box office support
-            # "Pay later" exempts the sale from payment deadlines, so that a reservation does not expire.
-            order.arrangement = Arrangement.PAY_LATER
-            # The box office may sell while registration is closed, except during the pause after a restore
-            # from backup, when the seats of lost sales look free.
-            if not await self._restores.is_paused(event, Pause.SALES):
-                order.while_closed = True
-            if paid_by:
-                order.paid, order.paid_by = True, paid_by
+        # "Pay later" exempts the sale from payment deadlines, so that a reservation does not expire.
+        order.arrangement = Arrangement.PAY_LATER
+        # The box office may sell while registration is closed, except during the pause after a restore from
+        # backup, when the seats of lost sales look free.
+        if not await self._restores.is_paused(event, Pause.SALES):
+            order.while_closed = True
+        if paid_by:
+            order.paid, order.paid_by = True, paid_by
         return order
 
     async def _find(self, cached_event: CachedEvent, sale: str) -> Registration:
@@ -229,6 +228,8 @@ class DoorSaleOperations:
             # tickets only here, so if no device was recorded, every caller counts as the seller.
             if registration.person == cached_event.hashes.person(decision.command):
                 device = device or caller
+            elif not records_device(decision):
+                device = seller
             if decision.kind == "register":
                 seller = device
             if any(entry.kind is EntryKind.PAYMENT for entry in change.fact.entries):

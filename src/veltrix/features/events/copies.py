@@ -13,7 +13,6 @@ import msgspec
 
 from veltrix.domain.events.event import SETTINGS, Day, Event, EventSpec
 from veltrix.domain.events.local_times import existing_times
-from veltrix.domain.limits import BASE_RULES
 from veltrix.domain.rescheduling import rescheduled, shifted_times, time_between, with_slots_shifted
 from veltrix.domain.validation.event import check_spec
 from veltrix.domain.values import replace
@@ -26,8 +25,15 @@ from veltrix.foundation.schemas.events import EventIn, event_out
 TRANSIENT_HASHES: Final = KeyedHashes(bytes(32))
 """Lets access code texts pass from a request through `EventSpec` and back. Its hashes are not stored."""
 _OMITTED_IF_UNSET: Final = ("draw", "join_url", "needs_approval", "quantity_discounts", "unpaid_limit")
-"""Fields that are omitted unless used, because a series stores the body and earlier releases reject
-unknown fields.
+"""Fields that are omitted unless used."""
+_ALWAYS_STATED: Final = frozenset({
+    "seats_per_registration", "seats_per_person", "one_per_email", "passing_on", "returning",
+    "answers_kept_days", "archived", "returning_until", "attendee_names",
+})  # fmt: skip
+"""The settings that a body has even with their default values.
+
+All others are then omitted, so that a new setting changes no body. Series and their jobs compare stored
+bodies with new ones, and a retried request must keep its fingerprint.
 """
 _ACCESS_CODE_FIELDS: Final = ("label", "uses", "categories", "discount", "locks", "opens_at", "closes_at")
 
@@ -45,10 +51,8 @@ def copy_request_body(
     for name in _OMITTED_IF_UNSET:
         if not body.get(name):
             body.pop(name, None)
-    # Earlier releases also reject the settings that were added in version `BASE_RULES` of the business rules
-    # or later, so omit those that have their default value.
     for name, setting in SETTINGS.items():
-        if setting.since >= BASE_RULES and body.get(name) == setting.default:
+        if name not in _ALWAYS_STATED and body.get(name) == setting.default:
             body.pop(name, None)
     body["categories"] = [
         {name: value for name, value in ticket_type.items() if value or name not in _OMITTED_IF_UNSET}

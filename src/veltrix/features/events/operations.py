@@ -98,7 +98,6 @@ EVENT_CHANGE_ERRORS: Final = (
     Refusal.EVENT_CANCELLED,
     Refusal.EVENT_ENDED,
     Refusal.INVALID_CHANGE,
-    "upgrade_in_progress",
 )
 """The problems of an operation that patches an event."""
 
@@ -522,7 +521,6 @@ class EventOperations:
             Refusal.EVENT_ENDED,
             Refusal.NOT_OPEN,
             Refusal.DRAW_NOT_DUE,
-            "upgrade_in_progress",
         ),
     )
     async def give_up_beacon(self, request: HttpRequest) -> JsonResponse[EventOut]:
@@ -537,7 +535,7 @@ class EventOperations:
         "Also deletes a cancelled event. The event must have no registrations. Its slug can be reused.",
         scope=Scope.WRITE,
         awaits_decision=True,
-        problems=("unknown_event", Refusal.NOT_DELETABLE, "upgrade_in_progress"),
+        problems=("unknown_event", Refusal.NOT_DELETABLE),
     )
     async def delete(self, request: HttpRequest, key: ApiKey, event: Event) -> JsonResponse[None]:
         async with self._records.deleting(key, event):

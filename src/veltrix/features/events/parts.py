@@ -84,7 +84,7 @@ class _EditableList:
         change_problems: tuple[str, ...] = ()
         if is_change:
             description = "Everything else stays as it is. After a 202, the decision has the whole event."
-            change_problems = (*_REFUSALS, "invalid_body", "upgrade_in_progress")
+            change_problems = (*_REFUSALS, "invalid_body")
         return Operation(
             method,
             self.path if method == "POST" else f"{self.path}/{{{self.path_parameter}}}",

@@ -13,7 +13,6 @@ from veltrix.features.followers.settings import FollowSettings, FollowSettingsSt
 from veltrix.features.followers.store import Consent, FollowerStore
 from veltrix.features.privacy.person_records import address_hash
 from veltrix.foundation.commands.event_cache import CachedEvent
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.web.cursors import paginate
 from veltrix.foundation.web.operations import CURSOR, FOLLOWERS, LIMIT, Operation, QueryParam
@@ -70,13 +69,11 @@ class FollowerOperations:
     def __init__(
         self,
         signer: Signer,
-        gateway: CommandGateway,
         settings: FollowSettingsStore,
         followers: FollowerStore,
         sale_alerts: SaleAlertStore,
     ) -> None:
         self._signer = signer
-        self._gateway = gateway
         self._settings = settings
         self._followers = followers
         self._sale_alerts = sale_alerts
@@ -102,7 +99,6 @@ class FollowerOperations:
         scope=Scope.WRITE,
         example={"follow": True, "sale_alerts": True},
         returns="The settings",
-        problems=("upgrade_in_progress",),
     )
     async def save_settings(self, organizer: str, body: FollowSettings) -> FollowSettings:
         await self._settings.save(organizer, body)

@@ -23,7 +23,6 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, QuestionKind
 from veltrix.domain.orders.registration import Arrangement, RegistrationStatus
-from veltrix.domain.rules_versions import Since
 from veltrix.features.bulk.job_operations import JobOut, job_created
 from veltrix.features.bulk.job_reports import ItemResult, JobReports, ListedPerson, ReportProgress
 from veltrix.features.events.operations import load_own_event
@@ -70,7 +69,6 @@ _FIELDS: Final = (
     "paid", "price", "order", "buyer_name", "buyer_first", "buyer_last", "buyer_email", "locale",
     "form_version",
 )  # fmt: skip
-_NEWER_OPTIONS: Final = {"statuses": Since.GUEST_LIST_IMPORTS, "missing_email": Since.IMPORTS_WITHOUT_EMAIL}
 _METADATA_PREFIX: Final = "metadata."
 _SUMMARY_PREFIX: Final = b'{"summary":'
 
@@ -221,7 +219,7 @@ class ImportJobs:
         )  # fmt: skip
         await self._uploads.add(record)
         path = f"/v1/events/{event.id}/uploads/{upload_id}"
-        return created_response(await self._upload_out(upload_id, overview, event), path)
+        return created_response(self._upload_out(upload_id, overview, event), path)
 
     @Operation(
         "GET",
@@ -235,7 +233,7 @@ class ImportJobs:
     )
     async def read(self, upload_id: str, event: Event) -> UploadOut:
         upload = await self._load_upload(event.organizer, event.id, upload_id)
-        return await self._upload_out(upload_id, upload.seen, event)
+        return self._upload_out(upload_id, upload.seen, event)
 
     @Operation(
         "POST",
@@ -257,15 +255,6 @@ class ImportJobs:
         upload = await self._load_upload(event.organizer, event.id, upload_id)
         if faults := list(_mapping_faults(body, event, upload.seen)):
             raise invalid_body(*faults)
-        # During a rolling upgrade, an older process may pick up the job. Refuse options that it cannot read.
-        fields_needing_upgrade = [
-            name for name in ("tickets", "arrangement") if getattr(body, name) is not UNSET
-        ]
-        if fields_needing_upgrade and not await self._supports_arrangements(event):
-            raise invalid_body(*(FieldFault(f"/{name}", "needs_upgrade") for name in fields_needing_upgrade))
-        for name, since in _NEWER_OPTIONS.items():
-            if getattr(body, name) is not UNSET and not await self._has_rules(event, since):
-                raise invalid_body(FieldFault(f"/{name}", "needs_upgrade"))
         params = ImportParams(**msgspec.structs.asdict(body), upload=upload_id)
         started = await self._jobs.start(
             key, self.job_kind, params, event=event.id, total=upload.seen.rows,
@@ -389,18 +378,11 @@ class ImportJobs:
             raise Problem("unknown_file")
         return record.value
 
-    async def _supports_arrangements(self, event: Event) -> bool:
-        return await self._importer.supports_arrangements(await self._event_cache.find(event.id))
-
-    async def _has_rules(self, event: Event, version: int) -> bool:
-        return await self._importer.has_rules(await self._event_cache.find(event.id), version)
-
-    async def _upload_out(self, upload_id: str, overview: FileOverview, event: Event) -> UploadOut:
+    @staticmethod
+    def _upload_out(upload_id: str, overview: FileOverview, event: Event) -> UploadOut:
         has_prices = any(ticket_type.price_minor for ticket_type in event.spec.ticket_types)
         # An arrangement, such as "paid elsewhere", matters only if tickets cost money or need confirming.
-        may_arrange = (has_prices or event.spec.holds is not None) and await self._supports_arrangements(
-            event
-        )
+        may_arrange = has_prices or event.spec.holds is not None
         return UploadOut(
             upload_id,
             overview.rows,

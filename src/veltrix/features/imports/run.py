@@ -184,14 +184,6 @@ class Importer:
         self._state = state
         self._register_handler = intake
 
-    async def supports_arrangements(self, cached_event: CachedEvent) -> bool:
-        """Whether the event's rules version supports payment arrangements."""
-        return True
-
-    async def has_rules(self, cached_event: CachedEvent, version: int) -> bool:
-        """Whether every process can read an import job with the options of this rules version."""
-        return await self._submitter.gateway.has_rules(cached_event.partition, version)
-
     def prepare(self, import_spec: ImportSpec) -> ImportRun:
         """Create an import run, which starts only when its report is read."""
         return ImportRun(
@@ -242,11 +234,9 @@ class ImportRun:
         self._form = cached_event.event.spec.form.with_former_choices().with_deferrable_files()
         self.mail_count = 0
         """The number of recipients of the accepted rows."""
-        # `_prepare` sets the next four. Support depends on the version of the business rules in force.
+        # `_prepare` sets the next two.
         self._dry_run: DryRun | None = None
         self._seat_planner: SeatPlanner | None = None
-        self._supports_arrangements = False
-        self._supports_partial_payments = False
         self._public_path = PublicPath(settings.current.base_url).path
 
     async def report(self) -> AsyncGenerator[bytes, None]:
@@ -451,8 +441,6 @@ class ImportRun:
         try:
             await duplicates.wait_until_decided()
             await duplicates.load_guests()
-            self._supports_arrangements = True
-            self._supports_partial_payments = True
             event = self._cached_event.event
             requested_seats = [
                 ticket.seat for row in rows if row.body for ticket in row.body.tickets if ticket.seat
@@ -512,10 +500,6 @@ class ImportRun:
                 raise validated.problem
             elif existing is not None:
                 report = self._duplicate_report(validated, existing)
-            elif validated.arrangement is not UNSET and not self._supports_arrangements:
-                report = self._refusal_report(
-                    row, refusal=None, faults=[FieldFault("/paid", "needs_upgrade")]
-                )
             elif self._dry_run is not None:
                 report = await self._simulate_row(self._dry_run, validated)
             else:
@@ -538,14 +522,7 @@ class ImportRun:
             }
             self.mail_count += len(attendee_emails | {validated.body.contact.email})
         if validated.warnings and report.result == "accepted":
-            # Older business rules cannot record a partial payment, so "the rest is due" would be untrue.
-            warnings = [
-                FieldFault(fault.field, "part_unrecorded", fault.params)
-                if fault.code == "rest_due" and not self._supports_partial_payments
-                else fault
-                for fault in validated.warnings
-            ]
-            report.warnings = explain_cells(warnings, http_request.language, self._headings)
+            report.warnings = explain_cells(validated.warnings, http_request.language, self._headings)
         return report
 
     async def _register_row(self, row: _ValidatedRow) -> RowReport:
@@ -562,7 +539,7 @@ class ImportRun:
         envelope.body.arrangement = row.arrangement
         if self._seat_planner:
             self._seat_planner.fill_seat_requests(envelope.body)
-        if row.source.amount_paid and self._supports_partial_payments:
+        if row.source.amount_paid:
             # Record what was paid outside Veltrix, in minor units: 12.50 euros become 1250.
             digits = MINOR_DIGITS.get(cached_event.event.spec.ticket_types[0].currency, 2)
             envelope.body.covered_minor = min(

@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.seats.hall import DEFAULT_POOL, TABLE_MARK, HallError, parse_sections
+from veltrix.domain.seats.hall import DEFAULT_POOL, HallError, parse_sections
 from veltrix.domain.seats.writing import write_hall
 from veltrix.features.imports.file_reader import read_plan_file
 from veltrix.features.imports.parsing.seat_lists import FileRow
@@ -21,7 +21,6 @@ from veltrix.features.imports.parsing.seat_order import FileSeat
 from veltrix.features.imports.parsing.seat_words import SEAT_FIELDS, WHEELCHAIR
 from veltrix.formats.formatting.name_matching import fold_with_umlauts
 from veltrix.formats.formatting.transliteration import transliterate
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.spreadsheets.cells import column_letters
 from veltrix.foundation.spreadsheets.file_overview import SeenColumn
@@ -58,8 +57,7 @@ class UnreadablePlan(Problem):
 
 
 class SeatingPlanOperations:
-    def __init__(self, settings: LiveSettings, gateway: CommandGateway, isolation: Isolation) -> None:
-        self._gateway = gateway
+    def __init__(self, settings: LiveSettings, isolation: Isolation) -> None:
         self._settings = settings
         self._isolation = isolation
 
@@ -91,10 +89,6 @@ class SeatingPlanOperations:
             raise UnreadablePlan(
                 plan.columns, *(FieldFault("", fault.code, fault.params) for fault in plan.faults)
             )
-        try:
-            pass
-        except Problem:  # the active rules version has no tables, so import them as rows
-            rows = [row._replace(name=row.name.removeprefix(TABLE_MARK)) for row in rows]
         try:
             hall = write_hall(parse_sections(_lines(rows)))
         except HallError as error:

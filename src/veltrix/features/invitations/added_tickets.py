@@ -55,7 +55,6 @@ class AddedTickets:
         Refusal.PARTY_TOO_LARGE,
         Refusal.ORGANIZER_MUST_CHANGE,
         "organizers_only",
-        "upgrade_in_progress",
     )
     async def add_ticket(
         self, request: HttpRequest, body: TicketBody, access: RegistrationAccess

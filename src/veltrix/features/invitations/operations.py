@@ -19,7 +19,6 @@ from veltrix.features.invitations.store import InvitationStore
 from veltrix.formats.formatting.sanitizing import has_encoding_error, sanitize_line, sanitize_multiline
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.feature_interfaces import SeriesReader
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.jobs.runner import Job, JobRunner
 from veltrix.foundation.records.locks import Locks
 from veltrix.foundation.records.store import Record
@@ -36,7 +35,7 @@ _INVITATION_PREVIEW_ROWS: Final = 20  # how many invitees are shown in addition 
 _EXAMPLE: Final = {"addresses": "Ada Lovelace <ada@example.org>, grace@example.org", "companions": 1}
 _INVITE_PROBLEMS: Final = (
     "unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, Refusal.NOT_OPEN, Refusal.WINDOW_OVER,
-    "only_together", "upgrade_in_progress",
+    "only_together",
 )  # fmt: skip
 
 
@@ -45,7 +44,6 @@ class InvitationOperations:
         self,
         clock: Clock,
         event_cache: EventCache,
-        gateway: CommandGateway,
         series: SeriesReader,
         locks: Locks,
         jobs: JobRunner,
@@ -59,7 +57,6 @@ class InvitationOperations:
     ) -> None:
         self._clock = clock
         self._event_cache = event_cache
-        self._gateway = gateway
         self._series = series
         self._locks = locks
         self._jobs = jobs

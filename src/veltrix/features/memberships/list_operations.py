@@ -12,7 +12,6 @@ from veltrix.features.memberships.usage import ListUsage
 from veltrix.formats.formatting.email_addresses import canonical_email
 from veltrix.formats.formatting.formats import local_day
 from veltrix.formats.formatting.sanitizing import has_encoding_error, has_visible_text
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.web.operations import MEMBERSHIPS, Operation
 from veltrix.foundation.web.problems import FieldFault, invalid_body
 from veltrix.foundation.web.requests import Created, HttpRequest, created_response
@@ -23,11 +22,10 @@ _EXAMPLE: Final = {"name": "Club members", "domains": ["uni.example.org"]}
 
 
 class MembershipListOperations:
-    def __init__(self, editor: ListEditor, usage: ListUsage, gateway: CommandGateway, clock: Clock) -> None:
+    def __init__(self, editor: ListEditor, usage: ListUsage, clock: Clock) -> None:
         self._usage = usage
         self._editor = editor
         self._store = editor.store
-        self._gateway = gateway
         self._clock = clock
 
     @Operation(
@@ -53,7 +51,6 @@ class MembershipListOperations:
         accepts=MembershipListOut,
         example=_EXAMPLE,
         returns="The list",
-        problems=("upgrade_in_progress",),
     )
     async def create(
         self, request: HttpRequest, organizer: str, body: MembershipListIn

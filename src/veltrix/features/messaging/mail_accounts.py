@@ -27,7 +27,6 @@ from veltrix.features.messaging.mail_account_schemas import (
 from veltrix.features.messaging.mail_account_store import MailAccountStore
 from veltrix.features.messaging.mail_state import MailStates
 from veltrix.features.messaging.unsent_mails import UnsentMails
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.schemas.registration_requests import check_email
 from veltrix.foundation.web.operations import ORGANIZER, Operation
@@ -97,7 +96,6 @@ class MailAccountOperations:
         self,
         clock: Clock,
         settings: LiveSettings,
-        gateway: CommandGateway,
         accounts: MailAccountStore,
         states: MailStates,
         unsent: UnsentMails,
@@ -107,7 +105,6 @@ class MailAccountOperations:
     ) -> None:
         self._clock = clock
         self._settings = settings
-        self._gateway = gateway
         self._accounts = accounts
         self._states = states
         self._unsent = unsent
@@ -174,7 +171,7 @@ class MailAccountOperations:
         scope=Scope.ADMIN,
         example=_EXAMPLE,
         returns="The account",
-        problems=("too_many_requests", "upgrade_in_progress"),
+        problems=("too_many_requests",),
     )
     async def save(self, request: HttpRequest, organizer: str, body: MailAccountIn) -> MailAccountOut:
         settings = self._settings.current

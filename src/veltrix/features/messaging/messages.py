@@ -134,7 +134,7 @@ class MessageOperations:
         etag=True,
         example=_EXAMPLE,
         returns="The message",
-        problems=("unknown_event", "too_many_messages", "upgrade_in_progress"),
+        problems=("unknown_event", "too_many_messages"),
     )
     async def create(
         self, request: HttpRequest, body: MessageIn, cached_event: CachedEvent
@@ -186,7 +186,7 @@ class MessageOperations:
         if_match=True,
         example=_EXAMPLE,
         returns="The message",
-        problems=("unknown_event", "unknown_message", "message_sent", "upgrade_in_progress"),
+        problems=("unknown_event", "unknown_message", "message_sent"),
     )
     async def change(
         self, request: HttpRequest, body: MessageIn, cached_event: CachedEvent
@@ -326,8 +326,7 @@ class MessageOperations:
     ) -> Message:
         """Validate a message, schedule it if it has a sending time, and return it ready to be stored.
 
-        Raises `Problem` if the message is invalid, or uses a feature that is unavailable until a rolling
-        upgrade is complete (`require_rules`).
+        Raises `Problem` if the message is invalid.
         """
         body = message.body
         now_ms = self._ports.clock.now_ms()

@@ -24,12 +24,9 @@ from veltrix.features.messaging.webhook_endpoints import (
     EndpointWithSecret,
     Ordered,
     RotateBody,
-    kinds_for_format,
 )
-from veltrix.formats.encoding.change_webhooks import CHANGE_KINDS
 from veltrix.foundation.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.foundation.records.creators import Creators
-from veltrix.foundation.records.record_webhooks import required_rules_version
 from veltrix.foundation.web.headers import REPLAYED
 from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.operations import WEBHOOKS, Operation
@@ -37,7 +34,7 @@ from veltrix.foundation.web.requests import Created, HttpRequest, JsonResponse, 
 from veltrix.foundation.web.signatures import NoBody
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.admin_actions import AdminActionKind
-from veltrix.ports.notification.settings import Endpoint, WebhookFormat
+from veltrix.ports.notification.settings import Endpoint
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock, Entropy
 
@@ -109,10 +106,9 @@ class WebhookOperations:
         replay="_replay_creation",
         example=_EXAMPLE,
         returns="The endpoint with its secret, which is shown only once",
-        problems=("too_many_endpoints", "too_many_secrets", "upgrade_in_progress"),
+        problems=("too_many_endpoints", "too_many_secrets"),
     )
     async def create(self, request: HttpRequest, organizer: str, body: EndpointIn) -> Created[EndpointMade]:
-        await self._require_supported_kinds(body)
         request_identity = self._submitter.request_identity(request, _CREATE_ROUTE)
         idempotency_id = request_id(organizer, request_identity)
         body_hash = self._links.fingerprint(fingerprint_content((_CREATE_ROUTE,), body))
@@ -164,23 +160,10 @@ class WebhookOperations:
         returns="The endpoint",
         accepts=EndpointOut,
         example={"description": "The CRM", "on_unknown": "hold"},
-        problems=("unknown_endpoint", "upgrade_in_progress"),
+        problems=("unknown_endpoint",),
     )
     async def change(self, request: HttpRequest, body: EndpointChange) -> EndpointOut:
-        await self._require_supported_kinds(body)
         return await self._response(await self._service.change(await self._load(request), body))
-
-    async def _require_supported_kinds(self, body: EndpointIn | EndpointChange) -> None:
-        """Raise `Problem` if the body subscribes to kinds of webhooks that the deployment cannot send yet.
-
-        `CHANGE_KINDS` were added in later releases, and become available once a rolling upgrade is complete.
-        """
-        newer_kinds = (
-            kinds_for_format(body.format or WebhookFormat.CLOUDEVENTS, body.kinds or ()) & CHANGE_KINDS
-        )
-        if newer_kinds:
-            # Each data partition upgrades separately. Endpoints belong to none, so check partition 0.
-            await self._submitter.gateway.require_rules(0, max(map(required_rules_version, newer_kinds)))
 
     @Operation(
         "DELETE",

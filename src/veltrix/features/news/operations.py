@@ -91,7 +91,7 @@ class NewsOperations:
         etag=True,
         example=_EXAMPLE,
         returns="The news",
-        problems=("too_many_messages", "upgrade_in_progress"),
+        problems=("too_many_messages",),
     )
     async def create(self, request: HttpRequest, key: ApiKey, body: NewsIn) -> Created[NewsView]:
         content, prepare = MessageIn(body.texts, send=body.send), partial(self._prepare, key, body)
@@ -140,7 +140,7 @@ class NewsOperations:
         if_match=True,
         example=_EXAMPLE,
         returns="The news",
-        problems=("unknown_message", "message_sent", "upgrade_in_progress"),
+        problems=("unknown_message", "message_sent"),
     )
     async def change(self, request: HttpRequest, key: ApiKey, body: NewsIn) -> JsonResponse[NewsView]:
         content, prepare = MessageIn(body.texts, send=body.send), partial(self._prepare, key, body)

@@ -12,7 +12,6 @@ from veltrix.domain import limits
 from veltrix.features.organizers.branding import WebAddress, is_web_address
 from veltrix.features.organizers.legal_text_store import LEGAL_TEXTS, LegalTextStore, legal_path
 from veltrix.formats.formatting.sanitizing import sanitize_multiline
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.records.brandings import BrandingStore
 from veltrix.foundation.web.operations import WEBSITE, Operation
@@ -59,11 +58,8 @@ _EXAMPLE: Final = {
 
 
 class LegalTextOperations:
-    def __init__(
-        self, settings: LiveSettings, gateway: CommandGateway, brandings: BrandingStore, texts: LegalTextStore
-    ) -> None:
+    def __init__(self, settings: LiveSettings, brandings: BrandingStore, texts: LegalTextStore) -> None:
         self._settings = settings
-        self._gateway = gateway
         self._brandings = brandings
         self._texts = texts
 
@@ -89,7 +85,6 @@ class LegalTextOperations:
         scope=Scope.WRITE,
         example=_EXAMPLE,
         returns="The legal texts",
-        problems=("upgrade_in_progress",),
     )
     async def change(self, organizer: str, body: LegalTextsIn) -> LegalTextsOut:
         changes = {name: change for name in LEGAL_TEXTS if (change := getattr(body, name)) is not UNSET}

@@ -16,7 +16,6 @@ from veltrix.features.organizers.branding import WebAddress, is_web_address
 from veltrix.features.organizers.images import ImageOperations
 from veltrix.formats.formatting.sanitizing import sanitize_multiline
 from veltrix.formats.formatting.venues import with_https
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.records.presentations import PresentationStore
 from veltrix.foundation.schemas.event_parsing import parse_text
 from veltrix.foundation.schemas.payment_methods import TextOrString, TextOut
@@ -95,10 +94,9 @@ class PresentationOut(msgspec.Struct):
 
 
 class PresentationOperations:
-    def __init__(self, store: PresentationStore, images: ImageOperations, gateway: CommandGateway) -> None:
+    def __init__(self, store: PresentationStore, images: ImageOperations) -> None:
         self._store = store
         self._images = images
-        self._gateway = gateway
 
     @Operation(
         "GET",
@@ -124,7 +122,7 @@ class PresentationOperations:
         upload_max_bytes=limits.PRESENTATION_MAX_BYTES,
         example=PRESENTATION_EXAMPLE,
         returns="The presentation",
-        problems=("unknown_event", "upgrade_in_progress"),
+        problems=("unknown_event",),
     )
     async def save(self, event: Event, body: PresentationIn) -> PresentationOut:
         ticket_types = [ticket_type.key for ticket_type in event.spec.ticket_types]

@@ -12,7 +12,6 @@ from veltrix.features.bulk.job_operations import JobOut, job_created
 from veltrix.features.people.expiry import CountParams, NameExpiryWork
 from veltrix.features.people.expiry_records import ExpiryStore
 from veltrix.features.people.schemas import ExpiringPersonPage
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.foundation.web.cursors import encode_cursor, page_size, parse_cursor
@@ -54,10 +53,7 @@ class NameCountIn(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class NameExpiryOperations:
-    def __init__(
-        self, gateway: CommandGateway, store: ExpiryStore, work: NameExpiryWork, jobs: JobRunner
-    ) -> None:
-        self._gateway = gateway
+    def __init__(self, store: ExpiryStore, work: NameExpiryWork, jobs: JobRunner) -> None:
         self._store = store
         self._work = work
         self._jobs = jobs
@@ -122,7 +118,6 @@ class NameExpiryOperations:
         scope=Scope.WRITE,
         example={"months": 24},
         returns="The setting",
-        problems=("upgrade_in_progress",),
     )
     async def change(self, organizer: str, body: NameExpiryIn) -> NameExpiryOut:
         stored = await self._store.find(organizer)
@@ -131,7 +126,6 @@ class NameExpiryOperations:
         if body.months is None:
             await self._store.settings.remove(organizer, organizer)
         else:
-            await self._require_update()
             await self._store.start_over(organizer, body.months)
         if stored:
             await self._store.remove_entries(organizer, stored.value.batch)
@@ -149,15 +143,10 @@ class NameExpiryOperations:
         scope=Scope.WRITE,
         example={"months": 24},
         returns="The job",
-        problems=("upgrade_in_progress",),
     )
     async def count(self, request: HttpRequest, key: ApiKey, body: NameCountIn) -> Created[JobOut]:
-        await self._require_update()
         dedup_key = request.derive_bytes("job", 16).hex()
         job = await self._jobs.start(
             key, self._work.count_kind, CountParams(body.months), dedup_key=dedup_key
         )
         return job_created(job, request.language)
-
-    async def _require_update(self) -> None:
-        """The setting belongs to no event, so partition 0 shows whether the update is complete."""

@@ -16,7 +16,6 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventSpec, Form, Question
 from veltrix.features.printing.labels import DEFAULT_LABELS, LABEL_SHEETS, find_label_sheet
 from veltrix.formats.formatting.codes import parse_colour
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.records.store import RecordStore
 from veltrix.foundation.schemas.registration_requests import check_line
 from veltrix.foundation.web.operations import ORGANIZER, Operation
@@ -102,9 +101,7 @@ class PrintDesigns:
         clock: Clock,
         entropy: Entropy,
         signer: Signer,
-        gateway: CommandGateway,
     ) -> None:
-        self._gateway = gateway
         self._clock = clock
         self._records = RecordStore(documents, signer, entropy, "print-design", PrintDesign)
 
@@ -131,7 +128,6 @@ class PrintDesigns:
         scope=Scope.WRITE,
         example=_EXAMPLE,
         returns="The design",
-        problems=("upgrade_in_progress",),
     )
     async def save(self, request: HttpRequest, body: PrintDesign) -> PrintDesign:
         return await self._save(request, "", _unreleased(body))
@@ -160,7 +156,7 @@ class PrintDesigns:
         scope=Scope.WRITE,
         example=_EXAMPLE,
         returns="The design",
-        problems=("unknown_event", "upgrade_in_progress"),
+        problems=("unknown_event",),
     )
     async def save_event(
         self, request: HttpRequest, event: Event, _query: Query, body: PrintDesign

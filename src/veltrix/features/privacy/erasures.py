@@ -361,16 +361,14 @@ class ErasureOperations:
         return self._submitter.envelope(identity, cached_event, ErasePerson(person), content)
 
     async def _build_erasure_command(self, cached_event: CachedEvent, person: str) -> ErasePerson:
-        """Build the command. Under recent business rules, it also withdraws the person's applications."""
+        """Build the command, which also withdraws the person's applications."""
         application_filter = Filter(
             cached_event.event.id, frozenset({RegistrationStatus.APPLIED}), person=person
         )
         applications = await self._ports.queries.registrations(
             application_filter, after=-1, limit=limits.ENTRIES_PER_ERASURE
         )
-        if applications:
-            return ErasePerson(person, tuple(application.id for application in applications))
-        return ErasePerson(person)
+        return ErasePerson(person, tuple(application.id for application in applications) or UNSET)
 
     async def erase_in_stores(self, subject: DataSubject) -> None:
         for store in self._stores:

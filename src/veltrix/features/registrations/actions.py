@@ -39,7 +39,6 @@ from veltrix.domain.orders.holder_versions import earlier_versions
 from veltrix.domain.orders.registration import ACTIVE, FormerHolder, Registration, RegistrationStatus
 from veltrix.domain.outcomes import ENTRY_REFUSALS, MEMBERSHIP_REFUSALS, UNPAID_REFUSALS, Refusal
 from veltrix.domain.rules.transfers import splits_off
-from veltrix.domain.rules_versions import Since
 from veltrix.features.registrations.access import RegistrationAccess
 from veltrix.features.registrations.action_bodies import (
     AddOnBody,
@@ -356,7 +355,6 @@ class RegistrationOperations:
         Refusal.ADDON_NOT_ALLOWED,
         Refusal.ORGANIZER_MUST_CHANGE,
         Refusal.FULL,
-        "upgrade_in_progress",
     )
     async def choose_addon(
         self, request: HttpRequest, body: AddOnBody, access: RegistrationAccess
@@ -412,9 +410,7 @@ class RegistrationOperations:
         )
         write_metadata(person, body.metadata, request.actor)
         event, registration = access.cached_event.event, access.registration
-        if body.ticket_number is not None and await self.transfer_splits_off(
-            registration, body.ticket_number, access.cached_event.partition
-        ):
+        if body.ticket_number is not None and splits_off(registration, body.ticket_number):
             # The ticket becomes a registration of its own, in which answers are stored with each ticket.
             move_answers_to_ticket(person, event.spec.form)
         command_id = self._submitter.command_id(request, access.cached_event)
@@ -424,19 +420,6 @@ class RegistrationOperations:
         is_invoiced = await self._invoices.is_invoiced_elsewhere(registration)
         return Transfer(
             registration.id, person_hash, encrypted_contact, body.ticket_number, invoiced=is_invoiced or UNSET
-        )
-
-    async def transfer_splits_off(
-        self, registration: Registration, ticket_number: int, partition: int
-    ) -> bool:
-        """Return whether a ticket transferred from this registration becomes a registration of its own."""
-        rules = (
-            Since.TRANSFER_SPLITS_HOLD
-            if registration.status is RegistrationStatus.HELD
-            else Since.TRANSFER_SPLITS_ORDER
-        )
-        return splits_off(registration, ticket_number) and await self._submitter.gateway.has_rules(
-            partition, rules
         )
 
     @change_operation(

@@ -42,7 +42,7 @@ class DeclineBody(msgspec.Struct, forbid_unknown_fields=True):
     note: DeclineNote = ""
 
 
-_PROBLEMS = (Refusal.NOT_APPLIED, Refusal.EVENT_ENDED, "organizers_only", "upgrade_in_progress")
+_PROBLEMS = (Refusal.NOT_APPLIED, Refusal.EVENT_ENDED, "organizers_only")
 
 
 class ApplicationOperations:

@@ -213,7 +213,6 @@ class CorrectionOperations:
             Refusal.ALREADY_ENTERED,
             Refusal.ALREADY_REGISTERED,
             Refusal.TICKETS_PER_PERSON,
-            "upgrade_in_progress",
             "organizers_only",
             "not_found",
         ),

@@ -37,7 +37,6 @@ class EarlyEnds:
         Refusal.NOT_CONFIRMED,
         Refusal.NOT_ON_LIST,
         "organizers_only",
-        "upgrade_in_progress",
         operation_id="endTicket",
     )
     async def end(

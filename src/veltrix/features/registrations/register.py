@@ -257,7 +257,6 @@ class RegisterHandler:
             Refusal.PRICE_REFUSED,
             Refusal.PAYMENT_REFUSED,
             *MEMBERSHIP_REFUSALS,
-            "upgrade_in_progress",
             "no_payment_account",
             "no_invoice_details",
             "only_together",
@@ -301,7 +300,7 @@ class RegisterHandler:
             if request.key.organizer != cached_event.event.organizer:
                 raise Problem("unknown_event")
         if body.arrangement is not UNSET or body.paid is True or body.mail is False or body.ahead_of_waitlist:
-            await self._check_organizer_fields(request, cached_event, body)
+            self._check_organizer_fields(request, body)
         envelope = await self.prepare_order(request, identity, cached_event, body, shown_total_minor)
         if isinstance(envelope, DecidedCommand):
             return await self._submitter.decided_response(request, envelope)
@@ -354,16 +353,17 @@ class RegisterHandler:
             if decided is None:
                 raise
             return decided
-        await self.limit_total(cached_event, envelope, shown_total_minor)
-        await self.limit_unpaid(request, cached_event, envelope, body.contact.email)
+        assert isinstance(envelope.body, Register)
+        if shown_total_minor is not None:
+            envelope.body.max_total_minor = shown_total_minor
         if referral:
-            self.add_referral(cached_event, envelope, referral)
+            envelope.body.referral = clean_referral(referral) or UNSET
+        await self.limit_unpaid(request, cached_event, envelope, body.contact.email)
         self._demand.add(event.id, [ticket.ticket_type for ticket in body.tickets])
         return envelope
 
-    async def _check_organizer_fields(
-        self, request: HttpRequest, cached_event: CachedEvent, body: RegisterBody
-    ) -> None:
+    @staticmethod
+    def _check_organizer_fields(request: HttpRequest, body: RegisterBody) -> None:
         """Raise `Problem` unless the caller may use the organizer-only fields.
 
         `arrangement` overrides the payment terms, `paid` records the payment at once, `mail` can turn off
@@ -373,32 +373,12 @@ class RegisterHandler:
             raise Problem("organizers_only")
         if body.paid is True and body.arrangement not in (UNSET, Arrangement.PAY_LATER):
             raise invalid_body(FieldFault("/paid", "nothing_to_pay"))
-        field = ""
-        if body.paid is True:
-            field = "/paid"
-        elif body.arrangement:
-            field = "/arrangement"
-
-    async def limit_total(
-        self, cached_event: CachedEvent, envelope: Envelope, shown_minor: int | None
-    ) -> None:
-        """Cap the command's total at the price shown to the buyer, if the partition's rules version
-        supports a cap.
-        """
-        if shown_minor is not None:
-            assert isinstance(envelope.body, Register)
-            envelope.body.max_total_minor = shown_minor
 
     async def limit_unpaid(
         self, request: HttpRequest, cached_event: CachedEvent, envelope: Envelope, email: str
     ) -> None:
         """Subject the registration to the event's limit on unpaid tickets."""
         await self._submitter.origins.add_to(envelope, request, cached_event, email)
-
-    def add_referral(self, cached_event: CachedEvent, envelope: Envelope, text: str) -> None:
-        """Give the order its referral. Under older rules it is left out, because it must not cost a sale."""
-        assert isinstance(envelope.body, Register)
-        envelope.body.referral = clean_referral(text) or UNSET
 
     async def _earlier_decision(
         self, identity: RequestIdentity, cached_event: CachedEvent, body: RegisterBody
@@ -564,7 +544,7 @@ class RegisterHandler:
         guest's data under its own key.
 
         `contact_email` is the contact's canonical address. Returns one item per ticket, or None if there are
-        no guests or the partition's rules version does not support them.
+        no guests.
         """
         event_id = cached_event.event.id
         if not any(ticket.attendee is not None and ticket.attendee.email for ticket in body.tickets):

@@ -20,7 +20,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.payment_reference import read_payment_reference
-from veltrix.domain.orders.registration import UNDECIDED, VISIBLE_STATUSES, PaymentState, RegistrationStatus
+from veltrix.domain.orders.registration import VISIBLE_STATUSES, PaymentState
 from veltrix.formats.formatting.codes import bare_codes, compact_code, find_ticket_code
 from veltrix.formats.formatting.name_matching import fold_name
 from veltrix.foundation.web.metadata_filter import METADATA_PARAM, parse_metadata_filter
@@ -31,8 +31,6 @@ from veltrix.ports.queries import Filter
 
 _Value = TypeVar("_Value", bound=StrEnum)
 _BOUNCED_MAIL: Final = "returned"
-_STATUSES_AFTER_0_7: Final = UNDECIDED | {RegistrationStatus.DECLINED, RegistrationStatus.UNVERIFIED}
-"""The statuses that release 0.7.0 rejects in a stored selection, which matters during an upgrade."""
 _SUSPICIOUS: Final = "^(true|(mailbox|network)-reg_[0-9a-f]{32})$"
 """The values of `suspicious`: "true", or the id of a group of unpaid orders from one mailbox or network."""
 
@@ -183,15 +181,6 @@ def has_answer(answers: Mapping[str, object], question: str, expected_answer: st
         fold_name(str(part)) == fold_name(expected_answer)
         for part in (answer if isinstance(answer, list) else [answer])
     )
-
-
-def needs_journal_rules(parameters: Mapping[str, str]) -> bool:
-    """Return whether the selection needs the newer business rules that came with the accounting journal.
-
-    Release 0.7.0 rejects such a selection, so it must not be stored before the upgrade is complete.
-    """
-    statuses = parameters.get("status", "").split(",")
-    return "suspicious" in parameters or not _STATUSES_AFTER_0_7.isdisjoint(statuses)
 
 
 def parse_filter(event: Event, parameters: Mapping[str, str]) -> Filter:

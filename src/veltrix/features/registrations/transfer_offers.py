@@ -138,7 +138,6 @@ class TransferOfferOperations:
             Refusal.UNKNOWN_TICKET,
             Refusal.TICKET_CHECKED_IN,
             Refusal.ORGANIZER_MUST_CHANGE,
-            "upgrade_in_progress",
         ),
     )
     async def create(self, body: OfferBody, access: RegistrationAccess) -> Created[OfferMade]:

@@ -14,7 +14,6 @@ Days of a multi-day event that took place before a postponement are its `held_da
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable
-from functools import partial
 from typing import Final
 
 import msgspec
@@ -37,7 +36,6 @@ from veltrix.domain.rescheduling import (
     total_shift_minutes,
     with_held_days,
 )
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.spanning import has_only_slots
 from veltrix.domain.slots.timetable import moved_rows
 from veltrix.domain.statement import granted_refund_minor
@@ -84,7 +82,7 @@ _PAGE_SIZE: Final = 100  # small, because other requests wait meanwhile
 _FIRST_WAIT_MS: Final = 200
 _WAITS_MAX: Final = 19
 """Each wait for the event's change is twice as long as the last, so the job waits for more than a day."""
-_PROBLEMS: Final = ("unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, "upgrade_in_progress")
+_PROBLEMS: Final = ("unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED)
 
 
 class RescheduleParams(msgspec.Struct):
@@ -218,7 +216,6 @@ class RescheduleOperations:
         """Return the rescheduled event's spec, for both the preview and the change. Raises `Problem`."""
         event, old_spec = cached_event.event, cached_event.event.spec
         now_ms = self._clock.now_ms()
-        has_rules = partial(self._submitter.gateway.has_rules, cached_event.partition)
         if event.status is EventStatus.CANCELLED:
             raise Problem(Refusal.EVENT_CANCELLED)
         if await has_ended_finally(self._queries, event, now_ms):
@@ -290,10 +287,6 @@ class RescheduleOperations:
         self, cached_event: CachedEvent, body: RescheduleBody | PostponeBody, language: str
     ) -> RescheduleImpact:
         """Preview a request. Raises `Problem`."""
-        has_rules = partial(self._submitter.gateway.has_rules, cached_event.partition)
-        required_fix = Fix.POSTPONEMENT if isinstance(body, PostponeBody) else Fix.RESCHEDULING
-        if not await has_rules(required_fix.since):
-            raise Problem("upgrade_in_progress")
         event = cached_event.event
         old_spec = cached_event.event.spec
         now_ms = self._clock.now_ms()

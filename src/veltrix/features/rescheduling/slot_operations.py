@@ -161,7 +161,7 @@ class SlotOperations:
         replay="current",
         example={"slots": ["tour/1"]},
         returns="All slots after the change",
-        problems=("unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, "upgrade_in_progress"),
+        problems=("unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED),
     )
     async def cancel(self, request: HttpRequest, body: CancelSlotsBody, event: Event) -> SlotList:
         # The slots of a cancelled or ended event cannot be changed.
@@ -171,8 +171,6 @@ class SlotOperations:
             if find_slot(event.spec, key) is None:
                 raise invalid_body(FieldFault(f"/slots/{index}", "not_a_slot", {"given": key}))
         note = sanitize_line(" ".join((body.note or "").split())) or UNSET
-        cached_event = await self._event_cache.find(event.id)
-        change = ChangeEvent(event.spec, event.version, slot_note=note)
         await self.start_cancellation_job(
             request, event, SlotCancellationParams(body.slots, day=None, note=note), request.recorded_key
         )
@@ -237,7 +235,7 @@ class SlotOperations:
         cancellations = [
             (registration, command)
             for registration in page
-            if (command := _next_cancel_command(event.spec, registration, at_once=True))
+            if (command := _cancel_command(event.spec, registration))
         ]
         for registration, command in cancellations:  # check the version: the holder may be swapping slots
             decided = await submit(
@@ -252,8 +250,7 @@ class SlotOperations:
             if decided is None or decided.decision.refusal is not None:
                 raise Problem("unavailable")
             context.count("done", 1)
-        # After cancellations the same page is read again, because rules versions before 15 cancel only one
-        # ticket per command.
+        # After cancellations the same page is read again, for the orders that changed meanwhile.
         if not cancellations:
             progress.after = page[-1].arrival
         return Step.CONTINUE
@@ -267,11 +264,10 @@ def _with_closed_slots(item: ProgrammeItem, keys: Collection[str]) -> ProgrammeI
     return replace(item, slots=replace(row, closed=closed))
 
 
-def _next_cancel_command(spec: EventSpec, registration: Registration, *, at_once: bool) -> Cancel | None:
-    """Return the next command that takes the registration out of cancelled slots and days, if any.
+def _cancel_command(spec: EventSpec, registration: Registration) -> Cancel | None:
+    """Return the command that takes the registration out of cancelled slots and days, if any.
 
-    A paid donation stays. `at_once` says whether one command can cancel several items, which needs rules
-    version 15.
+    A paid donation stays.
     """
     numbers = tickets_in_slots(registration, closed_slots(spec, registration))
     numbers |= tickets_on_cancelled_days(spec, registration)
@@ -281,10 +277,10 @@ def _next_cancel_command(spec: EventSpec, registration: Registration, *, at_once
     are_donations_unpaid = all(item.price_minor for item in donations) and not donated_minor(registration)
     loses_all_places = len(numbers) == len(registration.places())
     # Cancel the whole order if nothing would remain of it but unpaid donations.
-    if loses_all_places and (not donations or (at_once and are_donations_unpaid)):
+    if loses_all_places and (not donations or are_donations_unpaid):
         return Cancel(registration.id)
     first, *others = sorted(numbers)
-    return Cancel(registration.id, first, together=tuple(others) if others and at_once else UNSET)
+    return Cancel(registration.id, first, together=tuple(others) or UNSET)
 
 
 def _bookings(

@@ -22,7 +22,6 @@ from veltrix.features.series.records import Occurrence, Series, SeriesStore
 from veltrix.features.series.schemas import SeriesDateOut, occurrence_out
 from veltrix.features.series.update_records import Closure, SeriesUpdateParams, What
 from veltrix.features.series.updates import SeriesUpdates
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.foundation.schemas.figures import FiguresOut, figures_out
 from veltrix.foundation.schemas.recurrence import (
@@ -83,14 +82,12 @@ class ClosureOperations:
         jobs: JobRunner,
         store: SeriesStore,
         updates: SeriesUpdates,
-        gateway: CommandGateway,
     ) -> None:
         self._queries = queries
         self._clock = clock
         self._jobs = jobs
         self._store = store
         self._updates = updates
-        self._gateway = gateway
 
     @Operation(
         "GET",
@@ -137,7 +134,7 @@ class ClosureOperations:
         filters_by_event=True,
         example={"from": "2031-12-24", "to": "2032-01-06", "note": "Winter break"},
         returns="The background job",
-        problems=("unknown_series", "upgrade_in_progress"),
+        problems=("unknown_series",),
     )
     async def close(
         self, request: HttpRequest, key: ApiKey, series_id: str, body: ClosureIn

@@ -125,7 +125,7 @@ class SeriesOperations:
         scope=Scope.WRITE,
         example=_EXAMPLE,
         returns="The series",
-        problems=("unknown_event", "upgrade_in_progress"),
+        problems=("unknown_event",),
     )
     async def create(self, request: HttpRequest, organizer: str, body: SeriesIn) -> Created[SeriesOut]:
         """Store a series. Its id is derived from the request, so that a repeated request finds the same
@@ -163,7 +163,6 @@ class SeriesOperations:
             new_recurrence(spec.starts_local[: len("2031-03-18T19:00")], spec.time_zone, body), spec.time_zone
         )
         _validate_course(recurrence, spec.time_zone, only_together=body.only_together)
-        await self._require_recurrence_support(recurrence)
         hashes = (await self._event_cache.find(event.id)).hashes
         series = Series(
             template=body_of_spec(with_open_slots(spec), hashes, body.codes),
@@ -188,9 +187,6 @@ class SeriesOperations:
         # Otherwise, a concurrent repeat of this request has stored the series and reconciles it.
         if added:
             await self._generator.reconcile(record)
-
-    async def _require_recurrence_support(self, recurrence: Recurrence) -> None:
-        """Raise `Problem` if release 0.7.0 cannot read the rule and the upgrade from it is not complete."""
 
     @staticmethod
     def _validate(recurrence: Recurrence, zone: str) -> Recurrence:
@@ -243,7 +239,7 @@ class SeriesOperations:
             BodySchema(dict[str, Any], "application/json", "The changes", SeriesSettings, _PATCH),
         ),
         returns="The series",
-        problems=("unknown_series", "upgrade_in_progress"),
+        problems=("unknown_series",),
     )
     async def change(
         self, request: HttpRequest, organizer: str, series_id: str, body: dict[str, Any]
@@ -270,11 +266,7 @@ class SeriesOperations:
                 series if updated == series else _with_change(updated, ChangeKind.SERIES_CHANGED, dedup_key)
             )
 
-        # `apply_patch` is synchronous and may be retried, so the steps that need I/O use a trial run of it.
-        if "rule" in patch:
-            await self._require_recurrence_support(
-                apply_patch((await self._store.find(organizer, series_id)).value).calendar
-            )
+        # `apply_patch` is synchronous and may be retried, so reserving the slug uses a trial run of it.
         if patch.get("slug") is not None:
             slug = apply_patch((await self._store.find(organizer, series_id)).value).slug
             await self._store.slugs.choose(organizer, series_id, slug)

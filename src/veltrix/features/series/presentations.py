@@ -58,7 +58,7 @@ class SeriesPresentationOperations:
         upload_max_bytes=limits.PRESENTATION_MAX_BYTES,
         example=PRESENTATION_EXAMPLE,
         returns="The presentation",
-        problems=("unknown_series", "upgrade_in_progress"),
+        problems=("unknown_series",),
     )
     async def save(self, organizer: str, series_id: str, body: PresentationIn) -> PresentationOut:
         # A ticket type that was just added is only in the source of the update, until that job has run.

@@ -31,7 +31,6 @@ from veltrix.features.series.update_records import Inclusion, What
 from veltrix.features.series.updates import NOTIFIED_FIELDS, SeriesUpdates
 from veltrix.formats.formatting.formats import format_iso_local
 from veltrix.foundation.commands.event_cache import EventCache
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.foundation.web.operations import EVENTS, Operation, QueryParam
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body, invalid_query
@@ -113,9 +112,7 @@ class SeriesUpdateOperations:
         updates: SeriesUpdates,
         event_cache: EventCache,
         rescheduling: RescheduleOperations,
-        gateway: CommandGateway,
     ) -> None:
-        self._gateway = gateway
         self._event_cache = event_cache
         self._rescheduling = rescheduling
         self._clock = clock

@@ -22,12 +22,10 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Command, Envelope, Register
-from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.identifiers import partition_of
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, Outcome
-from veltrix.domain.rules_versions import Fix, required_rules
+from veltrix.domain.rules_versions import required_rules
 from veltrix.formats.encoding.wire import encode_command
 from veltrix.foundation.commands.append_health import AppendHealth
 from veltrix.foundation.commands.intake import Intake, QueueEntry
@@ -244,12 +242,6 @@ class CommandGateway:
         if progress.rules_version < version and (head := await self._queries.head(partition)) is not None:
             progress.record_rules_version(head.rules_version)
         return progress.rules_version >= version
-
-    async def refund_rules(self, event: Event) -> int:
-        """Return the rules version that decides how an event's refund deadlines count."""
-        since = Fix.DEADLINES_FROM_ENTRY.since
-        is_earlier = event.spec.slot_rows and not await self.has_rules(partition_of(event.id), since)
-        return since - 1 if is_earlier else limits.NEWEST_RULES
 
     async def require_rules(self, partition: int, version: int) -> None:
         """Raise `Problem` upgrade_in_progress unless the partition adopts this version within seconds."""

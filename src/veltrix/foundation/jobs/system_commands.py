@@ -15,7 +15,6 @@ from veltrix.domain.commands import Actor, Command, Envelope, ReleaseHold
 from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import REGISTRATION, command_id, partition_of
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import Fix, required_rules
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.foundation.records.batches import small_batches
@@ -78,13 +77,6 @@ class SystemCommands:
         if not isinstance(outcome, DecidedCommand):
             raise Problem("unavailable").retry_after(5)
         return outcome.is_accepted
-
-    async def can_decide(self, cached_event: CachedEvent, command: Command) -> bool:
-        """Return whether the partition's current rules version supports the command."""
-        return await self._gateway.has_rules(cached_event.partition, required_rules(command))
-
-    async def has_fix(self, cached_event: CachedEvent, fix: Fix) -> bool:
-        return await self._gateway.has_rules(cached_event.partition, fix.since)
 
     async def submit_named(
         self, cached_event: CachedEvent, command: Command, purpose: str, name: str, version: int | None = None

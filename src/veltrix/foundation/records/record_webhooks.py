@@ -13,13 +13,11 @@ from typing import Final
 
 import msgspec
 
-from veltrix.domain.rules_versions import Since
 from veltrix.formats.encoding.change_webhooks import ChangeData, ChangeKind, RecordChange
 from veltrix.foundation.records.change_log import RecordChangeLog
 from veltrix.foundation.records.notes import NoteChange
 from veltrix.foundation.records.restores import RestoreStore
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.queries import Queries
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 
@@ -27,20 +25,9 @@ _LISTED_KINDS: Final = ("dispute.", "note.", "refund.", "series.")
 """Prefixes of the kinds that also appear in GET /v1/changes. Other kinds are only sent as webhooks."""
 
 
-def required_rules_version(kind: str) -> int:
-    """Return the rules version (the deployment's feature level) that webhooks of this kind require.
-
-    Processes of older releases cannot read their admin actions.
-    """
-    if kind == ChangeKind.NOTE_CHANGED:
-        return Since.NOTE_CHANGES
-    return Since.TASK_WEBHOOKS if kind == ChangeKind.TASKS_WAITING else Since.RECORD_WEBHOOKS
-
-
 class RecordWebhooks:
     def __init__(
         self,
-        queries: Queries,
         clock: Clock,
         notification: NotificationPorts,
         change_log: RecordChangeLog,
@@ -48,7 +35,6 @@ class RecordWebhooks:
     ) -> None:
         self._change_log = change_log
         self._restores = restores
-        self._queries = queries
         self._clock = clock
         self._settings = notification.notification_settings
 
@@ -67,21 +53,18 @@ class RecordWebhooks:
         await self.queue_all(data.organizer, kind, {subject: data}, idempotency_key)
 
     async def queue_note(self, organizer: str, change: NoteChange) -> None:
-        """Report a version of a note once, unless older processes could not read the change.
+        """Report a version of a note once.
 
         Call this for an unchanged note too, so that a retry completes an interrupted request.
         """
-        if change.number and not change.erased and await self._is_supported(ChangeKind.NOTE_CHANGED):
+        if change.number and not change.erased:
             data = ChangeData(organizer, change.event)
             await self.queue(ChangeKind.NOTE_CHANGED, change.registration, str(change.number), data)
 
     async def queue_all(
         self, organizer: str, kind: ChangeKind, changes: Mapping[str, ChangeData], idempotency_key: str = ""
     ) -> None:
-        """Queue webhooks for several changes, which are keyed by record id.
-
-        No webhook is queued until the deployment, as seen on partition 0, has the required rules version.
-        """
+        """Queue webhooks for several changes, which are keyed by record id."""
         if not changes:
             return
         # A lost change may have had the same key, so the id also names the last restore.
@@ -94,7 +77,7 @@ class RecordWebhooks:
             for key, change in changes_by_key.items():
                 await self._change_log.append(key, change)
         endpoint_ids = await self.endpoints_for(organizer, kind)
-        if not endpoint_ids or not await self._is_supported(kind):
+        if not endpoint_ids:
             return
         actions = list[AdminAction]()
         now_ms = self._clock.now_ms()
@@ -112,7 +95,3 @@ class RecordWebhooks:
                 for target in endpoint_ids
             ]
         await self._settings.add_actions(actions)
-
-    async def _is_supported(self, kind: ChangeKind) -> bool:
-        partition_head = await self._queries.head(0)
-        return partition_head is not None and partition_head.rules_version >= required_rules_version(kind)

@@ -54,8 +54,6 @@ _PARTS_BY_FREQUENCY: Final[Mapping[str, Mapping[str, str]]] = {
     "YEARLY": {**_PARTS_IN_MONTH, "BYMONTH": _list_pattern(r"[1-9]|1[0-2]", max_items=12)},
 }
 _DAY_OR_LAST: Final = r"28,29(?:,30(?:,31)?)?"  # with BYSETPOS=-1: that day, or the last of a shorter month
-_MONTHLY_INTERVAL_MAX_IN_0_7: Final = 11
-"""The largest INTERVAL of a monthly rule that release 0.7.0 supports."""
 _CALENDAR_CYCLE_YEARS: Final = 400
 """The period after which the Gregorian calendar repeats, including its weekdays."""
 _PROBE_YEAR: Final = 9200
@@ -150,29 +148,6 @@ def _are_positions_supported(parts: Mapping[str, str]) -> bool:
         return bool(re.fullmatch(_WEEKDAY_LIST, parts.get("BYDAY", "")))
     is_last = parts["BYSETPOS"] == "-1" and "BYDAY" not in parts
     return is_last and bool(re.fullmatch(_DAY_OR_LAST, parts["BYMONTHDAY"]))
-
-
-def is_supported_by_0_7(rule: str) -> bool:
-    """Return whether release 0.7.0 can expand a valid rule.
-
-    That release treats unsupported rules as absent.
-    """
-    parts = split_rule(rule)
-    selectors = {name: value for name, value in parts.items() if name.startswith("BY")}
-    if parts.get("FREQ") != "MONTHLY":
-        interval_digits = len(parts.get("INTERVAL", ""))
-        return interval_digits <= len("99") and (not selectors or parts["FREQ"] == "WEEKLY")
-    # How many values that release accepts in each part. It takes fewer weekdays with positions, as in 2TU.
-    max_values = {
-        "BYDAY": 5 if re.search(r"\d", parts.get("BYDAY", "")) else 7,
-        "BYMONTHDAY": 10,
-        "BYSETPOS": 1,
-    }
-    return (
-        int(parts.get("INTERVAL", "1")) <= _MONTHLY_INTERVAL_MAX_IN_0_7
-        and not selectors.keys() >= {"BYMONTHDAY", "BYSETPOS"}
-        and all(value.count(",") < max_values[name] for name, value in selectors.items())
-    )
 
 
 @lru_cache(maxsize=256)

@@ -134,7 +134,7 @@ def _adjust_count(text: str, starts: str, zone: str, delta: int) -> str:
 def _tidy_rule(text: str) -> str:
     """Remove what does not change the meaning: plus signs, leading zeros, separators in UNTIL, empty parts.
 
-    "BYDAY=TU;BYSETPOS=1,3" becomes the equivalent "BYDAY=1TU,3TU", which release 0.7.0 supports.
+    "BYDAY=TU;BYSETPOS=1,3" becomes the equivalent "BYDAY=1TU,3TU".
     """
     text = re.sub(r"(?<=[=,])\+?0*(?=\d)", "", ";".join(filter(None, text.split(";"))))
     text = re.sub(r"UNTIL=[^;]*", lambda until: re.sub("[-:]", "", until[0]), text)

@@ -24,6 +24,7 @@ from veltrix.domain.events.event import EventSpec
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.orders.groups import group_start_indexes
+from veltrix.domain.orders.referrals import clean_referral
 from veltrix.domain.orders.registration import PaymentMethod, RegistrationStatus, Source
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
 from veltrix.domain.values import replace
@@ -174,7 +175,6 @@ class BookingOperations:
             "no_invoice_details",
             *UNPAID_REFUSALS,
             "too_many_codes",
-            "upgrade_in_progress",
             "overloaded",
             "event_busy",
         ),
@@ -223,12 +223,6 @@ class BookingOperations:
             if record is None or not record.value.retried:
                 return record is not None and record.value.stage not in _FAILED_STAGES
         return False
-
-    async def accepts_transfer(self, event_id: str) -> bool:
-        """Return whether the active business rules allow one bank transfer for individually sold
-        occurrences.
-        """
-        return True
 
     async def _attempt(
         self,
@@ -477,11 +471,10 @@ class BookingOperations:
         )
         assert isinstance(envelope.body, Register)
         envelope.body.booking = booking_id
-        if occurrence.max_total_minor is not UNSET:
-            await self._register.limit_total(cached, envelope, occurrence.max_total_minor)
+        envelope.body.max_total_minor = occurrence.max_total_minor
         await self._register.limit_unpaid(request, cached, envelope, body.contact.email)
         if body.referral:
-            self._register.add_referral(cached, envelope, body.referral)
+            envelope.body.referral = clean_referral(body.referral) or UNSET
         if is_course and method is PaymentMethod.TRANSFER and request.key is None:
             # A course is confirmed without waiting for its bank transfer.
             envelope.body.course = True

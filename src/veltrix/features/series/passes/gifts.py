@@ -64,7 +64,7 @@ class Gifts:
         is_buyer = access.ticket_number is None and (
             access.former_holder or access.holder in (None, own.holder)
         )
-        if not spec.sells_passes and is_buyer:
+        if not (spec.sells_passes and is_buyer):
             return []
         found = [own]
         for registration in found:  # the list grows, so that further transfers are followed too

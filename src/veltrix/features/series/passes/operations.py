@@ -156,7 +156,6 @@ class PassOperations:
             "no_card",
             "card_too_early",
             "person_erased",
-            "upgrade_in_progress",
             Refusal.UNKNOWN_EVENT,
             Refusal.NOT_CONFIRMED,
             Refusal.TEST_MODE_TICKET,
@@ -245,7 +244,7 @@ class PassOperations:
         if_match=True,
         example={"more": 1},
         returns="The registration after the change",
-        problems=(*REGISTRATION_CHANGE_ERRORS, "organizers_only", "no_card", "upgrade_in_progress"),
+        problems=(*REGISTRATION_CHANGE_ERRORS, "organizers_only", "no_card"),
     )
     async def correct(
         self, request: HttpRequest, body: PassChange, access: RegistrationAccess
@@ -279,7 +278,6 @@ class PassOperations:
             *REGISTRATION_CHANGE_ERRORS,
             "no_card",
             Refusal.ORGANIZER_MUST_CHANGE,
-            "upgrade_in_progress",
         ),
     )
     async def withdraw(

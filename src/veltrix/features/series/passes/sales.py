@@ -23,7 +23,6 @@ from veltrix.features.series.passes.labels import pass_summary, pass_text
 from veltrix.features.series.passes.sync import PassSaleSync, pass_sale_fields, pass_tax
 from veltrix.features.series.records import PassSaleSettings, Series, SeriesStore
 from veltrix.formats.encoding.schema_names import published_as
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.jobs.api_requests import JobApiClient
 from veltrix.foundation.jobs.runner import JobContext, JobKind, JobRunner, JobStatus, NoProgress
@@ -117,7 +116,6 @@ class PassSaleOperations:
         store: SeriesStore,
         requests: JobApiClient,
         sync: PassSaleSync,
-        gateway: CommandGateway,
     ) -> None:
         self._queries = queries
         self._clock = clock
@@ -127,7 +125,6 @@ class PassSaleOperations:
         self._store = store
         self._requests = requests
         self._sync = sync
-        self._gateway = gateway
         self.job_kind = JobKind("series-card", PassOfferParams, NoProgress, self.step)
 
     @Operation(
@@ -157,7 +154,7 @@ class PassSaleOperations:
         filters_by_event=True,
         example={"visits": 10, "price": {"amount_minor": 9000, "currency": "EUR"}},
         returns="All passes of the series",
-        problems=("unknown_series", "overloaded", "upgrade_in_progress"),
+        problems=("unknown_series", "overloaded"),
     )
     async def offer(
         self, request: HttpRequest, organizer: str, key: ApiKey, series_id: str, body: PassOffer
@@ -269,7 +266,6 @@ class PassSaleOperations:
         can_continue = sale.status is not EventStatus.ENDED or (
             sale.spec.ticket_types[0].currency == price.currency
             and not await self._store.pass_sales.is_stopped(sale)
-            and await self._sync.can_resume(sale)
         )
         return sale if can_continue else None
 

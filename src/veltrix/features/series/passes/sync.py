@@ -236,16 +236,7 @@ class PassSaleSync:
         # An occurrence still counts as upcoming in the minute of its start, in which the sale ends.
         now = local_time(self._clock.now_ms(), sale.spec.time_zone)
         has_time_left = not settings.last or settings.last > now
-        return (
-            settings.on_sale
-            and has_time_left
-            and await self._store.pass_sales.has_new_date(sale)
-            and await self.can_resume(sale)
-        )
-
-    async def can_resume(self, sale: Event) -> bool:
-        """Whether the sale's rules version allows an ended sale to resume."""
-        return True
+        return settings.on_sale and has_time_left and await self._store.pass_sales.has_new_date(sale)
 
     async def resume(self, sale: Event, series_id: str, settings: PassSaleSettings) -> None:
         """Turn an ended sale into a closed one, which the next sync updates and opens. Raises `Problem`."""

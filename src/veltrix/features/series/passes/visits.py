@@ -246,7 +246,7 @@ class PassVisits:
         envelope = await self._build_envelope(visit_id, visit, visit_pass, occurrence)
         if request.actor is not Actor.ORGANIZER:
             await self._require_covered_list(visit_pass, event)
-        # Fail before deducting the visit if the event's business rules are too old for this command.
+        # Fail before deducting the visit if the partition's rules version lacks this command.
         await self._submitter.gateway.require_rules_for(occurrence.partition, envelope.body)
         record = self.records.new(
             event.organizer,
@@ -352,10 +352,11 @@ class PassVisits:
                 took_place.add(record.id)
             if record.value.booked_start_ms <= now_ms:
                 booked_start_passed.add(record.id)
-        command = Withdraw(visit_pass.id, tuple(sorted(took_place - booked_start_passed)) or UNSET)
-        # Older versions of the business rules cannot read `upcoming`.
-        with_upcoming = replace(command, upcoming=tuple(sorted(booked_start_passed - took_place)) or UNSET)
-        return with_upcoming
+        return Withdraw(
+            visit_pass.id,
+            tuple(sorted(took_place - booked_start_passed)) or UNSET,
+            upcoming=tuple(sorted(booked_start_passed - took_place)) or UNSET,
+        )
 
     async def advance(self, record: Record[Visit]) -> Record[Visit]:
         """Advance a visit as far as possible now, and return it. A `due_ms` of 0 ends the checks."""
@@ -530,11 +531,9 @@ class PassVisits:
             visit_pass = await self._current_pass(record)
             if visit_pass is None or visit_pass.id in tried_pass_ids:
                 break
-            command = ReturnVisit(visit_pass.id, record.id)
+            command = ReturnVisit(visit_pass.id, record.id, usable_until_ms=usable_until_ms or UNSET)
             if usable_until_ms:
                 await self._series.pass_sales.note_returned_visit(sale.event, visit_pass.id)
-                extending = replace(command, usable_until_ms=usable_until_ms)
-                command = extending
             command_name = f"{record.id}/return/{visit_pass.id}"
             if await self._commands.submit_named(sale, command, "card", command_name) is None:
                 return self._clock.now_ms() + _RETRY_MS

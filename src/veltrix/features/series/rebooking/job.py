@@ -19,7 +19,6 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.accounts.account import Pot
 from veltrix.domain.codes import REBOOKED_PREFIX, find_code
 from veltrix.domain.commands import (
     Actor,
@@ -31,10 +30,10 @@ from veltrix.domain.commands import (
     Register,
     ReleaseHold,
 )
-from veltrix.domain.events.event import Event, EventSpec, EventStatus
+from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.bookings import awaits_shared_transfer
-from veltrix.domain.money.entry_delays import entry_delay_ms, spec_for_refunds
+from veltrix.domain.money.entry_delays import entry_delay_ms
 from veltrix.domain.money.moved_terms import rebooked_terms, rebooked_ticket_terms
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.pricing import all_steps
@@ -47,7 +46,6 @@ from veltrix.domain.orders.registration import (
 )
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.rules.lookup import active_addons
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.values import replace
 from veltrix.features.series.rebooking.replacement import (
     ROUTE,
@@ -270,12 +268,6 @@ class RebookingJob:
             raise Problem("overloaded")
         return outcome
 
-    async def _refund_view(self, cached_event: CachedEvent) -> Event:
-        """Return the event as the refund terms of its partition's rules see it."""
-        event, since = cached_event.event, Fix.DEADLINES_FROM_ENTRY.since
-        has_fix = await self._gateway.has_rules(cached_event.partition, since)
-        return event if has_fix else replace(event, spec=spec_for_refunds(event.spec, since - 1))
-
     async def _join(self, context: _Context, departure: Departure, new: Registration) -> NextStep:
         """Record `new` as the replacement, and hand it what the departure set aside (`account.rebooked`)."""
         organizer = context.organizer
@@ -290,20 +282,8 @@ class RebookingJob:
         if has_joined(old, new):
             return Step.DONE
         payment_arrangements = tuple(ticket.arranged or None for ticket in _tickets_with_addons(old))
-        command = JoinOccurrence(
-            new.id, new.person, departure.new_ticket_numbers, old.account.rebooked, departure.confirm,
-            payment_arrangements if any(payment_arrangements) else UNSET,
-        )  # fmt: skip
         source, target = await self._event_cache.latest(old.event), await self._event_cache.latest(new.event)
-        old_event, new_spec = await self._refund_view(source), (await self._refund_view(target)).spec
-        # Older versions of the business rules cannot carry over discounts and refund terms.
-        command = replace(
-            command,
-            discounts=tuple(_moved_discount(ticket, source, target) for ticket in _tickets_with_addons(old)),
-            terms=rebooked_terms(old_event, old, new_spec, new) if old.payment else UNSET,
-            test_payments=old.account.test_payments or UNSET,
-            shared_deadline_ms=departure.shared_deadline_ms,
-        )
+        old_event, new_spec = source.event, target.event.spec
         ticket_terms = tuple(
             rebooked_ticket_terms(
                 old_event.spec,
@@ -315,12 +295,16 @@ class RebookingJob:
             )
             for ticket, number in zip(_tickets_with_addons(old), departure.new_ticket_numbers, strict=False)
         )
-        if any(ticket_terms):
-            command = replace(command, ticket_terms=ticket_terms)
-        has_chargeback = any(funds.pot is Pot.DISPUTED for funds in command.handover.funds)
-        # Older rules can carry over neither debt. With this field, the command waits for the upgrade.
-        if has_chargeback or old.account.others_reversed_minor:
-            command = replace(command, others_reversed_minor=old.account.others_reversed_minor)
+        command = JoinOccurrence(
+            new.id, new.person, departure.new_ticket_numbers, old.account.rebooked, departure.confirm,
+            payment_arrangements if any(payment_arrangements) else UNSET,
+            discounts=tuple(_moved_discount(ticket, source, target) for ticket in _tickets_with_addons(old)),
+            terms=rebooked_terms(old_event, old, new_spec, new) if old.payment else UNSET,
+            test_payments=old.account.test_payments or UNSET,
+            shared_deadline_ms=departure.shared_deadline_ms,
+            ticket_terms=ticket_terms if any(ticket_terms) else UNSET,
+            others_reversed_minor=old.account.others_reversed_minor or UNSET,
+        )  # fmt: skip
         decision = await self._submit(context, new, command, f"join-{progress.refused_joins}")
         if decision.outcome is Outcome.ACCEPTED:
             await replacements.review_booking(organizer, old, new)

@@ -3,15 +3,12 @@
 Ada cannot come to Tuesday's class. Her order page lists the `alternatives` that have room for her tickets.
 When she picks Friday, `rebook` starts a background job, waits for it, and returns her new registration. The
 job stores a claim on the old registration, which prevents a second rebooking and names the replacement.
-
-During an upgrade, an event may still run under older business rules, which lack the journal of money
-movements. A legacy job then makes the move, and cannot carry the old prices over.
 """
 
 from __future__ import annotations
 
 import asyncio
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
 from msgspec import UNSET, UnsetType
 
@@ -32,14 +29,13 @@ from veltrix.features.registrations.booked_occurrences import is_same_person
 from veltrix.features.series.occupancy import PUBLISHED_STATUSES, ticket_types_at
 from veltrix.features.series.occurrence_generator import series_api_key, upcoming_occurrences
 from veltrix.features.series.rebooking.job import RebookingJob, RebookingParams, has_joined
-from veltrix.features.series.rebooking.rebooking_legacy import LegacyParams, LegacyRebookingJob
 from veltrix.features.series.rebooking.replacement import Replacements, payment_method_at
 from veltrix.features.series.records import Series, SeriesStore
 from veltrix.formats.formatting.email_addresses import canonical_email
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.feature_interfaces import MembershipVerifier
 from veltrix.foundation.commands.submitter import CommandSubmitter
-from veltrix.foundation.jobs.runner import Job, JobKind, JobRunner, JobStatus
+from veltrix.foundation.jobs.runner import Job, JobRunner, JobStatus
 from veltrix.foundation.records.store import Record
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.web.problems import Problem, refusal_params
@@ -50,9 +46,6 @@ from veltrix.ports.registration import Ports
 _ATTEMPTS_MAX: Final = 20
 """How often a holder can try to rebook to the same occurrence."""
 _UNSUCCESSFUL: Final = frozenset({JobStatus.FAILED, JobStatus.STOPPED})
-
-_JobArguments = tuple[JobKind[Any, Any], RebookingParams | LegacyParams, str]
-"""A job's kind, parameters and idempotency key."""
 
 
 class OpenRefundFiles(Protocol):
@@ -70,7 +63,7 @@ class UsedVisits(Protocol):
 
 
 class Rebookings:
-    def __init__(  # noqa: PLR0913, PLR0917 - a change of date involves all of these
+    def __init__(
         self,
         ports: Ports,
         event_cache: EventCache,
@@ -81,13 +74,11 @@ class Rebookings:
         replacements: Replacements,
         refund_files: OpenRefundFiles,
         job: RebookingJob,
-        legacy_job: LegacyRebookingJob,
         memberships: MembershipVerifier,
     ) -> None:
         self._memberships = memberships
         self._ports = ports
         self._event_cache = event_cache
-        self._gateway = submitter.gateway
         self._jobs = jobs
         self._store = series_store
         self._visits = visits
@@ -97,7 +88,6 @@ class Rebookings:
         self._origins = submitter.origins
         self.replacements = replacements
         self.job_kind = job.job_kind
-        self.legacy_job_kind = legacy_job.job_kind
 
     async def series_if_allowed(
         self, registration: Registration, event: Event, *, by_staff: bool = False
@@ -115,9 +105,8 @@ class Rebookings:
             return None
         # An incomplete registration is held until the rest of its booking is seated and paid. It can move
         # only once nothing but the booking's bank transfer is missing.
-        if not await self._rules_can_move(registration, event.id) or (
-            is_incomplete(registration)
-            and not await self.replacements.is_transfer_requested(event.organizer, registration)
+        if is_incomplete(registration) and not await self.replacements.is_transfer_requested(
+            event.organizer, registration
         ):
             return None
         if (
@@ -171,8 +160,7 @@ class Rebookings:
                     for slot_key in ("", *(slot.key for slot in entry_times(view.event.spec, registration)))
                 )
                 and _fits_shared_transfer(view.event.spec, event.spec, registration, now_ms)
-                and await self._policy_allows(view, event, registration, by_staff=by_staff)
-                and await self._rules_can_move(registration, occurrence.event)
+                and self._policy_allows(view, event, registration, by_staff=by_staff)
                 and (allows_duplicate or not await self._is_registered(occurrence.event, email))
                 and (by_staff or await self._is_member_for(view.event, event, registration, email))
             ):
@@ -197,37 +185,18 @@ class Rebookings:
             return None
         return await self._ports.queries.registration(claim.value.registration)
 
-    async def _rules_can_move(self, registration: Registration, event_id: str) -> bool:
-        """Return whether the event's version of the business rules can rebook the registration.
-
-        Tickets that were transferred or have terms `arranged` by staff require a version with the journal.
-        """
-        if is_incomplete(registration):
-            partition = (await self._event_cache.find(event_id)).partition
-            return True
-        if all(
-            ticket.passed_on is UNSET and ticket.arranged is UNSET
-            for ticket in registration.priced_units(with_ended=True)
-        ):
-            return True
-        return True
-
-    async def _has_journal(self, event_id: str) -> bool:
-        return True
-
-    async def _policy_allows(
+    def _policy_allows(
         self, target: EventView, source: Event, registration: Registration, *, by_staff: bool
     ) -> bool:
         """Return whether rebooking to this occurrence is permitted.
 
         Buyers cannot move to a higher regular price, or to a date whose sale has not begun or was stopped.
-        Staff can, as far as the rules version supports it.
+        Staff can.
         """
         spec = target.event.spec
         tickets = registration.places() + registration.donations()
         now_ms = self._ports.clock.now_ms()
-        allows_any_price_step = True
-        if target.event.status is not EventStatus.OPEN and not (by_staff and allows_any_price_step):
+        if target.event.status is not EventStatus.OPEN and not by_staff:
             return False
         for ticket, target_type_key in zip(
             tickets, ticket_types_at(target, (ticket.ticket_type for ticket in tickets)), strict=True
@@ -235,9 +204,6 @@ class Rebookings:
             target_type = spec.ticket_type(target_type_key)
             source_type = source.spec.ticket_type(target_type_key)
             assert target_type is not None, "the check for room has found this ticket type"
-            # The target offers another price step, such as regular instead of early bird.
-            if target_type_key != ticket.ticket_type and not allows_any_price_step:
-                return False
             # The target may cost as much as the ticket did, or as its type does at the old occurrence. A €20
             # ticket bought for €15 with a code can thus move to another €20 date. `covered_minor` is the
             # price that a payment arrangement by staff replaced.
@@ -359,14 +325,13 @@ class Rebookings:
         if event.spec.series is None:
             return None
         api_key = series_api_key(event.organizer, event.spec.series.id)
-        for kind, _, job_key in self._job_arguments(registration, target_id):
-            for attempt in range(_ATTEMPTS_MAX):
-                job_id = JobRunner.id_of(api_key, kind, event.id, _attempt_key(job_key, attempt))
-                job = await self._jobs.records.get(event.organizer, job_id)
-                if job is None:
-                    break
-                if job.value.status not in _UNSUCCESSFUL:
-                    return job
+        for attempt in range(_ATTEMPTS_MAX):
+            job_id = JobRunner.id_of(
+                api_key, self.job_kind, event.id, _attempt_key(registration, target_id, attempt)
+            )
+            job = await self._jobs.records.get(event.organizer, job_id)
+            if job is None or job.value.status not in _UNSUCCESSFUL:
+                return job
         return None
 
     async def _start_job(
@@ -381,47 +346,25 @@ class Rebookings:
         """Start the job, or return it if it exists. A failed job keeps its key, so attempts are numbered."""
         assert event.spec.series is not None, "only occurrences of a series can be rebooked"
         api_key = series_api_key(event.organizer, event.spec.series.id)
-        partitions = [
-            (await self._event_cache.find(event_id)).partition for event_id in (event.id, target_id)
-        ]
-        has_journal = all([True for partition in partitions])
-        current, legacy = self._job_arguments(registration, target_id)
-        kind, params, job_key = current if has_journal else legacy
+        params = RebookingParams(registration.id, registration.holder, target_id)
         for attempt in range(_ATTEMPTS_MAX):
-            attempt_key = _attempt_key(job_key, attempt)
-            if isinstance(params, RebookingParams):  # an earlier attempt may have come from another network
-                # An existing job must be restarted with its stored params.
-                existing_job = await self._jobs.records.get(
-                    event.organizer, JobRunner.id_of(api_key, kind, event.id, attempt_key)
-                )
-                if existing_job is None:
-                    params.network, params.slot, params.memberships = network, slot, memberships
-                else:
-                    params.network = existing_job.value.params.get("network", UNSET)
-                    params.slot = existing_job.value.params.get("slot", UNSET)
-                    params.memberships = existing_job.value.params.get("memberships", UNSET)
-            job = await self._jobs.start(api_key, kind, params, event=event.id, dedup_key=attempt_key)
+            attempt_key = _attempt_key(registration, target_id, attempt)
+            # An existing job is restarted with its stored params: it may have come from another network.
+            existing_job = await self._jobs.records.get(
+                event.organizer, JobRunner.id_of(api_key, self.job_kind, event.id, attempt_key)
+            )
+            if existing_job is None:
+                params.network, params.slot, params.memberships = network, slot, memberships
+            else:
+                params.network = existing_job.value.params.get("network", UNSET)
+                params.slot = existing_job.value.params.get("slot", UNSET)
+                params.memberships = existing_job.value.params.get("memberships", UNSET)
+            job = await self._jobs.start(
+                api_key, self.job_kind, params, event=event.id, dedup_key=attempt_key
+            )
             if job.value.status not in _UNSUCCESSFUL:
                 return job  # a failed job is an earlier attempt, so the loop tries the next key
         raise Problem("date_taken")
-
-    def _job_arguments(
-        self, registration: Registration, target_id: str
-    ) -> tuple[_JobArguments, _JobArguments]:
-        """The kind, params and idempotency key of the current job, and of the legacy one."""
-        registration_id, holder_version = registration.id, registration.holder
-        return (
-            (
-                self.job_kind,
-                RebookingParams(registration_id, holder_version, target_id),
-                f"{registration_id} {holder_version} {target_id}",
-            ),
-            (
-                self.legacy_job_kind,
-                LegacyParams(registration_id, target_id),
-                f"{registration_id} {target_id}",
-            ),
-        )
 
 
 def _fits_shared_transfer(
@@ -441,7 +384,8 @@ def _regular_minor(ticket_type: TicketType) -> int:
     return ticket_type.price_minor if ticket_type.minimum_minor is None else ticket_type.minimum_minor
 
 
-def _attempt_key(job_key: str, attempt: int) -> str:
+def _attempt_key(registration: Registration, target_id: str, attempt: int) -> str:
+    job_key = f"{registration.id} {registration.holder} {target_id}"
     return f"{job_key} {attempt}" if attempt else job_key
 
 

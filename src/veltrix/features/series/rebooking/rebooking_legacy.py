@@ -4,9 +4,7 @@ To move a paid €20 ticket from Tuesday to Friday, the job holds a seat in a `n
 records a payment of -€20 on the `old` registration and of €20 on the new one, confirms the new one, and
 cancels the old one.
 
-The job exists for upgrades: it finishes rebookings that 0.7.0 started, and serves events that still run under
-older business rules. Release 0.7.0 must be able to continue it at any step. All other rebookings use
-`job.py`.
+The job only finishes stored rebookings of this kind. All new rebookings use `job.py`.
 """
 
 from __future__ import annotations

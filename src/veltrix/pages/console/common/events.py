@@ -14,8 +14,6 @@ import msgspec
 
 from veltrix.domain.events.event import Text
 from veltrix.domain.events.questions import YES_OR_NO
-from veltrix.domain.rescheduling import has_just_ended
-from veltrix.domain.rules_versions import Fix
 from veltrix.features.events.operations import has_ended_finally
 from veltrix.features.payments.online.accounts import AccountOut
 from veltrix.features.registrations.lists import RegistrationPage
@@ -52,15 +50,10 @@ async def read_event(visitor: Visitor) -> EventOut:
 
 
 async def _may_revive(visitor: Visitor, event_id: str) -> bool:
-    """Whether an ended event can still be rescheduled or cancelled under its rules version."""
+    """Whether an ended event can still be rescheduled or cancelled."""
     console, now_ms = visitor.console, visitor.fmt.now_ms
     view = await console.queries.event(event_id)
-    if view is None or await has_ended_finally(console.queries, view.event, now_ms):
-        return False
-    # A `Fix` names a change of the business rules, and `since` is the rules version that introduced it.
-    # Reviving an event after the usual period needs the rules for postponements.
-    fix = Fix.RESCHEDULING if has_just_ended(view.event, now_ms, is_unattended=False) else Fix.POSTPONEMENT
-    return await console.has_rules(event_id, fix.since)
+    return view is not None and not await has_ended_finally(console.queries, view.event, now_ms)
 
 
 def event_json(event: EventOut) -> dict[str, Any]:

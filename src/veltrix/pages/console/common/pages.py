@@ -403,7 +403,6 @@ async def _act_on_series(visitor: Visitor) -> bool:
             visitor.request,
             whole_series,
             whole_series.model,
-            has_series_texts=True,
         )
     return whole_series.model is not None
 
@@ -455,23 +454,16 @@ class ConsolePages:
         router: InProcessRouter,
         mail_states: MailStates,
         jobs: JobRunner,
-        has_rules: Callable[[str, int], Awaitable[bool]],
         outdated_translations: RecordStore[str],
         provider_traits: Mapping[str, ProviderTraits],
         can_save: Callable[[], bool],
         suspensions: Suspensions,
         membership_lists: Callable[[str], Awaitable[list[MembershipList]]],
     ) -> None:
-        """Create the renderer.
-
-        `has_rules(event_id, version)` tells whether the event's commands are decided under at least that
-        version of the business rules, which may not yet be so during an upgrade. `can_save()` is false
-        during an outage of writing, such as a full disk.
-        """
+        """Create the renderer. `can_save()` is false during an outage of writing, such as a full disk."""
         self.can_save = can_save
         self.suspensions = suspensions
         self.membership_lists = membership_lists
-        self.has_rules = has_rules
         self.outdated_translations = outdated_translations
         self.provider_traits = provider_traits
         self.settings = settings
@@ -543,10 +535,6 @@ class ConsolePages:
         return_to = _path_and_query(request) if request.scope["method"] == "GET" else ""
         cookie = self.cookie(_RETURN_TO_COOKIE, quote(return_to), limits.SIGN_IN_LINK_S if return_to else 0)
         return see_other("/console/sign-in", cookie)
-
-    async def supports_journal(self, event_id: str) -> bool:
-        """Return whether the event's rules version supports the journal of money movements."""
-        return True
 
     def cookie(self, name: str, value: str, seconds: int, *, path: str = "/console") -> tuple[bytes, bytes]:
         """Return a Set-Cookie header. With `seconds` = 0, it deletes the cookie."""

@@ -155,14 +155,10 @@ class SeriesAsEventApi(MemberApi):
         request: HttpRequest,
         whole_series: WholeSeries,
         model: EventOut,
-        *,
-        has_series_texts: bool,
     ) -> None:
         super().__init__(router, member, request)
         self.whole_series = whole_series
         self.model = model
-        self._has_series_texts = has_series_texts
-        """Whether the rules version lets the series' texts change without those of the model."""
         self._alias_path = f"/v1/events/{whole_series.series.id}"
 
     async def _json(
@@ -212,13 +208,18 @@ class SeriesAsEventApi(MemberApi):
         current = await self.read(EventOut, self._alias_path)
         if version is not None and version != f'"{current.version}"':  # `version` is an If-Match header
             raise Problem("precondition_failed")
-        body = {"event": self.model.id, "patch": patch, "merge": True, "all_upcoming": True}
-        body["keep_own_texts"] = self._has_series_texts
+        body = {
+            "event": self.model.id,
+            "patch": patch,
+            "merge": True,
+            "all_upcoming": True,
+            "keep_own_texts": True,
+        }
         await self.post(f"{self.whole_series.api_path}/changes", body, key=key)
 
     async def _series_texts(self) -> dict[str, Any]:
         """Return the series' title and description, where the model has others."""
-        if not (self._has_series_texts and self.whole_series.is_model_edited):
+        if not self.whole_series.is_model_edited:
             return {}
         edits = await self.read(LaterDates, f"{self.whole_series.api_path}/changes", event=self.model.id)
         return {name: edits.before[name] for name in SERIES_TEXTS if name in edits.before}

@@ -248,23 +248,6 @@ def _set_up_tours(form: KindForm, event: _Body) -> Blueprint:
     )
 
 
-def with_row_per_time(event: _Body) -> _Body:
-    """Return the event with a separate slot row for each start time in a row's `offsets`.
-
-    Rules before version 14 know only consecutive slots, so they need this form for tours.
-    """
-    programme = []
-    for item in event.get("programme", ()):
-        row = item["slots"]
-        if "offsets" not in row:
-            programme.append(item)
-        for offset in row.get("offsets", ()):
-            start = datetime.fromisoformat(event["starts_at"]) + timedelta(minutes=offset)
-            single = row | {"key": f"{row['key']}-{start:%H%M}", "count": 1, "offsets": []}
-            programme.append(item | {"time": f"{start:%H:%M}", "slots": single})
-    return event | {"programme": programme}
-
-
 def _set_up_course(form: KindForm, event: _Body) -> Blueprint:
     """Set up a course, using the start and end times as the hours of each day."""
     if form.text("children"):

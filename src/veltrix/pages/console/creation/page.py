@@ -47,7 +47,6 @@ from veltrix.pages.console.creation.event_kinds import (
     KindForm,
     convert_legacy_rooms,
     date_fields,
-    with_row_per_time,
 )
 from veltrix.pages.console.creation.hybrid import ONLINE, is_hybrid, with_online_ticket
 from veltrix.pages.console.setup.event_presets import FREE_PRESET, PRESETS, SINGLE_EVENT_PRESETS
@@ -64,13 +63,14 @@ from veltrix.pages.site.common.cover_images import cover_svg
 from veltrix.ports.access import Scope
 from veltrix.ports.event_query import EventOrder, EventTrait
 
-_NEWEST_DEFAULTS: Final = {
+_DEFAULT_SETTINGS: Final[dict[str, Any]] = {
     "one_application": True,  # somebody with an active registration cannot apply again
     "hides_details": True,  # an invitation-only event hides its details from the uninvited
     "transfers_in_time": True,  # offer bank transfer only while the money can arrive in time
     "transfer_grace_days": limits.TRANSFER_GRACE_DAYS,
+    "separate_invoices": True,  # an addition to a paid invoice gets an invoice of its own
 }
-"""Default event settings that older versions of the business rules do not support."""
+"""The settings in which the console's new events differ from the defaults of the API."""
 _DRAFT_ID_PATTERN: Final = r"[0-9a-f]{16,64}"
 _UNSAVED_FIELDS: Final = frozenset({"csrf", "key", "later", "lang"})
 _EXAMPLE_DATE_OFFSET: Final = timedelta(days=30)
@@ -140,7 +140,7 @@ class NewEventPages(PageGroup):
             return await self._form(visitor, fields, invalid_body(), faults)
         language_fields = {f"language.{tag}": "1" for tag in visitor.request.page.branding.languages}
         try:
-            blueprint = await self._blueprint(language_fields | fields, await _halls(visitor, fields))
+            blueprint = self._blueprint(language_fields | fields, await _halls(visitor, fields))
             if blueprint.times:
                 question = ask_about_doubtful_times(visitor, None, fields, blueprint.times)
                 if question:
@@ -155,12 +155,7 @@ class NewEventPages(PageGroup):
             await visitor.api.delete(f"/v1/drafts/{fields['draft']}")
         return response
 
-    async def _offers_online_ticket(self, fields: Fields) -> bool:
-        is_often_online = _kind_of(fields) in (ONE_EVENT, "course")
-        # The event has no id yet, so the rules version of the first partition is checked.
-        return is_often_online
-
-    async def _blueprint(self, fields: Fields, halls: list[SavedHall]) -> Blueprint:
+    def _blueprint(self, fields: Fields, halls: list[SavedHall]) -> Blueprint:
         """Build the request bodies from the form. Raises `Problem`."""
         kind = _kind_of(fields)
         zone = fields.get("time_zone", "")
@@ -168,7 +163,7 @@ class NewEventPages(PageGroup):
             raise invalid_body(FieldFault("/time_zone", "no_time_zone", {"given": zone}))
         form = KindForm(fields, {hall.event: hall.plan for hall in halls})
         blueprint = EVENT_KINDS[kind].complete(form, build_event_body(fields, self._now()))
-        if is_hybrid(blueprint.event) and await self._offers_online_ticket(fields):
+        if is_hybrid(blueprint.event) and _offers_online_ticket(fields):
             event = with_online_ticket(blueprint.event, fields)
             return blueprint._replace(event=event, presentation={"join_categories": [ONLINE]})
         return blueprint
@@ -208,7 +203,7 @@ class NewEventPages(PageGroup):
             fields["kind"] = "other" if fields.get("price") else FREE_PRESET
         submitted = fields | {"lang": visitor.language}
         try:
-            blueprint = await self._blueprint(submitted, halls)
+            blueprint = self._blueprint(submitted, halls)
         except Problem:  # the form is not complete yet
             blueprint = Blueprint(build_event_body(submitted | {"begins": ""}, self._now()))
         return visitor.page(
@@ -218,7 +213,7 @@ class NewEventPages(PageGroup):
             kind=kind,
             kinds=EVENT_KINDS,
             default_online_seats=limits.ONLINE_SEATS,
-            offers_online_ticket=await self._offers_online_ticket(fields),
+            offers_online_ticket=_offers_online_ticket(fields),
             presets={
                 name: PRESETS[name] for name in (SINGLE_EVENT_PRESETS if kind == ONE_EVENT else (kind,))
             },
@@ -237,6 +232,11 @@ def _kind_of(fields: Fields) -> str:
     return fields["kind"] if fields.get("kind") in EVENT_KINDS else ONE_EVENT
 
 
+def _offers_online_ticket(fields: Fields) -> bool:
+    """Whether this kind of event is often attended online too."""
+    return _kind_of(fields) in (ONE_EVENT, "course")
+
+
 async def _halls(visitor: Visitor, fields: Fields) -> list[SavedHall]:
     """Return the seating plans that can be reused. Only the form for performances offers them."""
     return await saved_halls(visitor) if _kind_of(fields) == "performances" else []
@@ -244,12 +244,7 @@ async def _halls(visitor: Visitor, fields: Fields) -> list[SavedHall]:
 
 async def _create_blueprint(visitor: Visitor, blueprint: Blueprint, fields: Fields) -> HttpResponse:
     """Create the event and its series, and redirect to the next step. Raises `Problem`."""
-    try:
-        event_id = await _create_with_newest_rules(visitor, blueprint.event, fields)
-    except Problem as problem:
-        if problem.code != "upgrade_in_progress" or _kind_of(fields) != "tours":
-            raise
-        event_id = await _create_with_newest_rules(visitor, with_row_per_time(blueprint.event), fields)
+    event_id = await create(visitor, _with_defaults(blueprint.event, fields), fields.get("key", ""))
     if blueprint.presentation:
         await visitor.api.put(presentation_path(event_id), blueprint.presentation)
     if blueprint.needs_days:
@@ -323,27 +318,12 @@ def _unpaid_limit(body: dict[str, Any], fields: Fields) -> dict[str, int]:
     }
 
 
-async def _create_with_newest_rules(visitor: Visitor, body: dict[str, Any], fields: Fields) -> str:
-    """Create the event with the console's defaults, and return its id.
-
-    During an upgrade, the server may still decide by older rules and reject newer settings. The request is
-    then retried with fewer defaults.
-    """
-    key = fields.get("key", "")
-    base_defaults = dict[str, Any](unpaid_limit=_unpaid_limit(body, fields))
+def _with_defaults(body: dict[str, Any], fields: Fields) -> dict[str, Any]:
+    """Add the settings that the form does not ask for."""
+    defaults = _DEFAULT_SETTINGS | {"unpaid_limit": _unpaid_limit(body, fields)}
     if _kind_of(fields) == ONE_EVENT:
-        base_defaults["days"] = split_into_days(body["starts_at"], body["ends_at"])
-    for defaults in (
-        base_defaults | _NEWEST_DEFAULTS | {"separate_invoices": True},
-        base_defaults | _NEWEST_DEFAULTS,
-        base_defaults,
-    ):
-        try:
-            return await create(visitor, body | defaults, key)
-        except Problem as problem:
-            if problem.code != "upgrade_in_progress":
-                raise
-    return await create(visitor, body, key)
+        defaults["days"] = split_into_days(body["starts_at"], body["ends_at"])
+    return body | defaults
 
 
 def _payment_method_options(labels: Mapping[str, Any]) -> list[tuple[str, str]]:

@@ -7,8 +7,6 @@ request. When an event is cancelled, that form's field `return_money` chooses th
 - "unused" refunds the tickets that were not checked in.
 - "tickets" refunds all tickets, but no donations.
 - "remaining" refunds the rest of a multi-day event that is under way, starting at `from_day`.
-
-The partial refunds need a recent version of the business rules, which `has_rules` checks.
 """
 
 from __future__ import annotations

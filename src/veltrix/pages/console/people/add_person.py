@@ -98,7 +98,6 @@ class AddPersonPages(PageGroup):
         # The checkbox for the confirmation mail is submitted as "" if it is not ticked.
         if fields.get("mail") == "" or not fields.get("email"):
             body["mail"] = False
-        # Events that still run on an older version of the business rules do not support arrangements.
         if _has_price(event, {type_key, *addons, *slot_addons}):
             arrangement = fields.get("arrangement", Arrangement.PAY_LATER)
             body |= {"paid": True} if arrangement == _PAID else {"arrangement": arrangement}

@@ -71,8 +71,7 @@ async def read_impact(
 ) -> RescheduleImpact | None:
     """Ask the API what the new times would affect. Raises `Problem`.
 
-    Return None if the patch is not purely a change of times, or if rescheduling is unavailable during an
-    upgrade.
+    Return None if the patch is not purely a change of times.
     """
     # A postponed event may resume on its old date, in which case the patch is empty.
     resumes = event.postponed_at and "begins" in fields
@@ -84,14 +83,9 @@ async def read_impact(
     path = f"/v1/series/{series}" if series else f"/v1/events/{source}"
     is_whole_series = series == event.id
     query = _new_times(event, patch) | ({"all_upcoming": "true"} if is_whole_series else {})
-    try:
-        return await visitor.api.read(
-            RescheduleImpact, f"{path}/reschedule-impact", event=series and source, **query
-        )
-    except Problem as problem:
-        if problem.code == "upgrade_in_progress":
-            return None
-        raise
+    return await visitor.api.read(
+        RescheduleImpact, f"{path}/reschedule-impact", event=series and source, **query
+    )
 
 
 async def ask_to_reschedule(
@@ -123,15 +117,13 @@ async def _confirmation(
     words = visitor.text["questions"]
     series, _ = _series_and_source(visitor, event, fields)
     mail_notice = words["series_mails" if series else "mails"].format(count=recipient_count)
-    # With newer business rules, a postponement may pause a multi-day event. The organizer then ticks which of
-    # the begun days took place.
-    may_pause = bool(impact.event.postponed_at)
     return visitor.page(
         "reschedule.html",
         problem,
         event=event,
         impact=impact,
-        begun_days=impact.event.begun_days() if may_pause else [],
+        # A postponement may pause a multi-day event. The organizer then ticks the begun days that took place.
+        begun_days=impact.event.begun_days() if impact.event.postponed_at else [],
         fields=fields,
         people=recipient_count,
         told=visitor.mail_notice(mail_notice),

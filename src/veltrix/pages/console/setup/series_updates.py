@@ -88,7 +88,6 @@ class LaterDatePages(PageGroup):
             booked=sum(date.taken + date.waiting for date in (*preview.dates, *preview.by_hand)),
             paid=paid,
             totals=totals,
-            may_keep_donations=True,
             # The unused visits on the series' multi-visit passes.
             visits_left=action == "cancel" and (await api.read(PassSaleOut, f"{series.api_path}/cards")).left,
         )

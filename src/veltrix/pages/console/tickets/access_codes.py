@@ -20,13 +20,8 @@ def code_request_body(code: Code) -> dict[str, Any]:
     return {name: value for name, value in msgspec.to_builtins(code).items() if name not in ("used", "code")}
 
 
-def parse_code_row(
-    row: Row, existing: dict[str, Any], currency: str, zone: str, *, may_skip_groups: bool
-) -> dict[str, Any]:
-    """Apply a row's changes to a code, except for the ticket types to which it applies.
-
-    `may_skip_groups` says whether the rules version lets a discount exclude group tickets.
-    """
+def parse_code_row(row: Row, existing: dict[str, Any], currency: str, zone: str) -> dict[str, Any]:
+    """Apply a row's changes to a code, except for the ticket types to which it applies."""
     code = dict(existing)
     if row.changed("label"):
         code["label"] = row.text("label")
@@ -36,9 +31,7 @@ def parse_code_row(
             # A fixed price is meant for one person, so by default it does not apply to group tickets. If the
             # code already had a fixed price, its choice about group tickets is kept.
             old_discount = existing["discount"] or {}
-            discount["skips_groups"] = old_discount.get(
-                "skips_groups", may_skip_groups and not _sets_fixed_price(old_discount)
-            )
+            discount["skips_groups"] = old_discount.get("skips_groups", not _sets_fixed_price(old_discount))
     if row.changed("until"):
         code["closes_at"] = row.instant("until", zone)
     # A single code has a limit of `uses`, and a batch has a `count` of single-use codes.

@@ -109,7 +109,7 @@ class TicketPages(PageGroup):
                 if "action" in submitted:
                     deleted_keys = TicketsView(visitor, event, sales).deleted_keys
                     fields = with_action(fields, submitted["action"], submitted.get("row", ""), deleted_keys)
-                patch = patch_of(fields, event, visitor.fmt.now_ms, sales, may_skip_groups=True)
+                patch = patch_of(fields, event, visitor.fmt.now_ms, sales)
                 if review := await review_translations(visitor, event, submitted, patch.body):
                     return review
                 if not has_confirmed(submitted):

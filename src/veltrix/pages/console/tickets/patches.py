@@ -76,15 +76,12 @@ class Patch(NamedTuple):
         return self.field_by_pointer.get(pointer, "")
 
 
-def patch_of(
-    fields: Fields, event: EventOut, now_ms: int, sales: Sales, *, may_skip_groups: bool = True
-) -> Patch:
+def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patch:
     """Build the patch. `fields` must be complete, with current values for fields that were not submitted."""
     form = Row(fields, fields_of(event, fields.get("lang", "en"), now_ms))
     parser = _parse_ticket_types(event, form, now_ms, sales)
     codes = {
-        name: [*_parse_codes(form, letter, event, parser, may_skip_groups=may_skip_groups)]
-        for letter, name in _CODE_FIELD_BY_LETTER.items()
+        name: [*_parse_codes(form, letter, event, parser)] for letter, name in _CODE_FIELD_BY_LETTER.items()
     }
     _unlock_public_types(event, parser, codes)
     body: dict[str, Any] = {
@@ -181,7 +178,7 @@ def _parse_ticket_types(event: EventOut, form: Row, now_ms: int, sales: Sales) -
 
 
 def _parse_codes(
-    form: Row, letter: str, event: EventOut, parser: TicketTypesParser, *, may_skip_groups: bool
+    form: Row, letter: str, event: EventOut, parser: TicketTypesParser
 ) -> Iterator[dict[str, Any]]:
     """Yield the request bodies of the kept and new access codes (`letter` "c") or code batches ("b")."""
     existing = {key_of(code): code_request_body(code) for code in codes_of(event)[letter]}
@@ -196,7 +193,7 @@ def _parse_codes(
             key = unique_key(slugify(row.text("label")) or "codes", used_keys)
             used_keys.add(key)
             code = {"key": key, "count": ParseFailure("missing"), **_NEW_CODE_DEFAULTS}
-        code = parse_code_row(row, code, currency_of(event), event.time_zone, may_skip_groups=may_skip_groups)
+        code = parse_code_row(row, code, currency_of(event), event.time_zone)
         # If the organizer ticked other ticket types, use those. Otherwise, bring the stored list up to date.
         if parser.checked_types(row) != parser.checked_types(row, before=True):
             code["categories"] = parser.price_step_keys(parser.checked_types(row))

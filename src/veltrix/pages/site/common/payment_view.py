@@ -18,7 +18,6 @@ from markupsafe import Markup
 
 from veltrix.domain.accounts.account import MoneySource, Pot
 from veltrix.domain.events.event import Event, EventSpec
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
 from veltrix.domain.money.returns import ReturnedBy
@@ -160,13 +159,12 @@ def preview_cancellation(
     now_ms: int,
     by: ReturnedBy,
     chargebacks: Mapping[str, int],
-    rules: int = NEWEST_RULES,
 ) -> CancellationPreview:
     """Simulate the cancellation, and compare the holder's statements before and after it.
 
     `chargebacks` has the amounts that banks took back, by payment id.
     """
-    cancelled_registration = if_cancelled(event, registration, ticket, now_ms, by, rules)
+    cancelled_registration = if_cancelled(event, registration, ticket, now_ms, by)
     before, after = (
         holder_statement([(event, registration)]),
         holder_statement([(event, cancelled_registration)]),

@@ -19,7 +19,6 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.draws.model import DrawPhase
 from veltrix.domain.events.event import Event, EventStatus, Question, QuestionKind, QuestionScope, Window
 from veltrix.domain.money.currencies import SEPA_CURRENCY
-from veltrix.domain.money.entry_delays import spec_for_refunds
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.pricing import AppliedCode
 from veltrix.domain.money.returns import ReturnedBy, donated_minor, donations_of_others, judge_return
@@ -194,7 +193,6 @@ class RegistrationViewBuilder:
         """The event's free seats, if add-ons can still be added."""
         self.refund_ibans: list[str] = []
         """The masked account to which a refund by bank transfer goes, if it is known."""
-        self.refund_rules = limits.NEWEST_RULES
         self.holds_pass = False
         """Whether the holder has the pass that this occurrence was booked with."""
         self.accepts_real_payments = True
@@ -371,15 +369,16 @@ class RegistrationViewBuilder:
             yield self._text["pay_waits"]
 
     def _cancellation_policy(self) -> str:
-        terms = spec_for_refunds(self._event.spec, self.refund_rules)
-        return refund_terms_for(terms, self._registration, self._now_ms, self._language, self._only_ticket)
+        return refund_terms_for(
+            self._event.spec, self._registration, self._now_ms, self._language, self._only_ticket
+        )
 
     def _visit_deadline_text(self) -> str:
         """Until when cancelling returns the visit to the pass that paid for this occurrence."""
         spec = self._event.spec
         if not (self.holds_pass and spec.has_date()):
             return ""
-        until_ms = visit_returns_until_ms(spec_for_refunds(spec, self.refund_rules), self._registration)
+        until_ms = visit_returns_until_ms(spec, self._registration)
         if until_ms <= self._now_ms:
             return ""
         return self._text["visit_returns"].format(deadline=self._fmt.deadline(until_ms, spec.time_zone, "by"))
@@ -388,8 +387,7 @@ class RegistrationViewBuilder:
         """Describe the refund if the ticket or order is cancelled now: amount, method, fee and recipient."""
         registration, text = self._registration, self._text
         if self.holds_pass:
-            terms = spec_for_refunds(self._event.spec, self.refund_rules)
-            late = is_late_cancellation(terms, registration, self._now_ms)
+            late = is_late_cancellation(self._event.spec, registration, self._now_ms)
             return RefundPreview(text["visit_lost" if late else "visit_back"])
         is_cancellable = self._can_change and (ticket is None or ticket.active)
         if not is_cancellable or registration.payment is UNSET:
@@ -397,13 +395,7 @@ class RegistrationViewBuilder:
         if not (self._has_payments or registration.payment.discounts):
             return None
         preview = preview_cancellation(
-            self._event,
-            registration,
-            ticket,
-            self._now_ms,
-            self._returned_by,
-            self.chargebacks,
-            self.refund_rules,
+            self._event, registration, ticket, self._now_ms, self._returned_by, self.chargebacks
         )
         if not (self._has_payments or preview.lost_discount_minor):
             return None
@@ -573,9 +565,7 @@ class RegistrationViewBuilder:
     def _may_cancel(self, ticket: Ticket | None) -> bool:
         """Whether the reader may cancel this ticket or add-on, or all tickets for None."""
         order = self._registration
-        verdict = judge_return(
-            self._event.spec, order, ticket, self._now_ms, self._returned_by, self.refund_rules
-        )
+        verdict = judge_return(self._event.spec, order, ticket, self._now_ms, self._returned_by)
         if not verdict.is_offered:
             return False
         # The whole order can be cancelled only if every ticket can.

@@ -11,7 +11,6 @@ import re
 from typing import Any, Final, NamedTuple
 
 from veltrix.domain.events.event import Event
-from veltrix.domain.money.entry_delays import spec_for_refunds
 from veltrix.domain.money.pricing import (
     AppliedCode,
 )
@@ -149,8 +148,6 @@ def offered_page(
     now_ms = fmt.now_ms
     may_wait = spec.waitlist is not None and view.waiting < spec.waitlist.size
     page_view = event_view(translated, language, now_ms, view.pools, view.waiting, applied, may_wait=may_wait)
-    if (terms := spec_for_refunds(spec, context.refund_rules)) is not spec:
-        page_view = page_view._replace(returning=cancellation_policy_text(terms, language, now_ms))
     if context.course is not None:  # the event belongs to a series that is sold only as a whole
         closed_reason = page_view.closed or texts(language, "pages")["several_whole_only"]
         cancellation_policy = cancellation_policy_text(spec, language, now_ms, context.course)

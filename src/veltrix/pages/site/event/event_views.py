@@ -20,7 +20,6 @@ from veltrix.features.followers.settings import FollowSettingsStore
 from veltrix.features.invoices.issuer import BuyerForm, InvoiceDetailsOperations
 from veltrix.features.payments.online.accounts import AccountStore
 from veltrix.foundation.commands.feature_interfaces import SeriesReader
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.records.cache import FallbackCache
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.rate_limits import RateLimiter
@@ -69,7 +68,6 @@ class EventContext(NamedTuple):
     """The unpaid order from which this browser tab has come back, and which a new order replaces."""
     member: MemberCheck = NO_MEMBER
     offers_sale_alert: bool = False
-    refund_rules: int = limits.NEWEST_RULES
 
 
 class _PublicEvent(NamedTuple):
@@ -77,7 +75,6 @@ class _PublicEvent(NamedTuple):
 
     view: EventView
     course: Course | None
-    refund_rules: int
 
 
 class EventViews:
@@ -93,9 +90,7 @@ class EventViews:
         details: InvoiceDetailsOperations,
         accounts: AccountStore,
         follow_settings: FollowSettingsStore,
-        gateway: CommandGateway,
     ) -> None:
-        self._gateway = gateway
         self._queries = queries
         self._cache = FallbackCache(self._read, clock, limits.CHECKOUT_VIEW_FRESH_S, 2 * limits.EVENTS_CACHED)
         self._page_reads = RateLimiter(clock, limits.EVENT_READS_PER_S, limits.EVENT_READS_PER_S, ())
@@ -123,8 +118,8 @@ class EventViews:
     ) -> EventContext:
         """Load the context of the event in the path. With `recent`, the event may be a second old."""
         read = self._cache.get if recent else self._cache.latest
-        view, course, refund_rules = await read(_address(request))
-        return (await self.context(request, view, course, invitee))._replace(refund_rules=refund_rules)
+        view, course = await read(_address(request))
+        return await self.context(request, view, course, invitee)
 
     async def preload(self, event_id: str) -> EventView:
         """Fill all caches that the event's pages use. Raises `Problem` unknown_event."""
@@ -147,7 +142,7 @@ class EventViews:
             raise Problem("unknown_event")
         first = await self._series_reader.first_of_course(view.event)
         course = None if first is None else Course.beginning_with(first.spec)
-        return _PublicEvent(view, course, await self._gateway.refund_rules(view.event))
+        return _PublicEvent(view, course)
 
     async def context(
         self,

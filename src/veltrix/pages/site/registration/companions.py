@@ -7,7 +7,6 @@ from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.rules.changing import party_size
 from veltrix.features.invitations.links import InvitationLinks
 from veltrix.features.registrations.access import RegistrationAccess
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.pages.site.common.event_view import event_view
 from veltrix.pages.site.common.pages import Pages
@@ -18,10 +17,7 @@ from veltrix.ports.queries import Queries
 class CompanionSection:
     """The part of an invited guest's registration page that offers tickets for companions."""
 
-    def __init__(
-        self, queries: Queries, pages: Pages, invitations: InvitationLinks, gateway: CommandGateway
-    ) -> None:
-        self._gateway = gateway
+    def __init__(self, queries: Queries, pages: Pages, invitations: InvitationLinks) -> None:
         self._queries = queries
         self._pages = pages
         self._invitations = invitations
@@ -29,8 +25,7 @@ class CompanionSection:
     async def tickets(self, request: HttpRequest, access: RegistrationAccess) -> list[TicketTypeView]:
         """Return the ticket types on sale that fit the invitation's remaining number of companions.
 
-        Prices follow the rules version that is active for the event, so they match what will be charged. The
-        list is empty for a link to a single ticket (`access.ticket_number`).
+        The list is empty for a link to a single ticket (`access.ticket_number`).
         """
         registration = access.registration
         event = access.cached_event.event

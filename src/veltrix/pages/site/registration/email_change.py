@@ -317,7 +317,6 @@ class EmailChangeOperations:
             Refusal.ORGANIZER_MUST_CHANGE,
             Refusal.ALREADY_REGISTERED,
             Refusal.TICKETS_PER_PERSON,
-            "upgrade_in_progress",
         ),
     )
     async def confirm(self, request: HttpRequest, _body: NoBody) -> AddressConfirmed:

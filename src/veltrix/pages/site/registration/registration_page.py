@@ -39,7 +39,6 @@ from veltrix.formats.formatting.slot_labels import ticket_kind_label
 from veltrix.formats.texts import texts
 from veltrix.formats.wallets.device_detection import wallets_for_device
 from veltrix.foundation.commands.feature_interfaces import OnlineSales
-from veltrix.foundation.commands.gateway import CommandGateway
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.commands.waitlist_positions import WaitlistPositions
 from veltrix.foundation.schemas.personal_data import decrypt_payloads, decrypt_registrations
@@ -114,7 +113,6 @@ class RegistrationViewLoader:
         self,
         queries: Queries,
         vault: Vault,
-        gateway: CommandGateway,
         links: Links,
         waitlists: WaitlistPositions,
         online_sales: OnlineSales,
@@ -123,7 +121,6 @@ class RegistrationViewLoader:
     ) -> None:
         self._queries = queries
         self._vault = vault
-        self._gateway = gateway
         self._links = links
         self._waitlists = waitlists
         self._online_sales = online_sales
@@ -143,9 +140,7 @@ class RegistrationViewLoader:
             orders_ahead = await self._waitlists.ahead(registration, access.cached_event.partition)
         elif registration.status is RegistrationStatus.WAITLISTED:
             orders_ahead = await queries.waiting_ahead(registration)
-        # Only recent versions of the business rules reduce the price of waitlisted tickets as days pass.
-        may_be_prorated = event.spec.prorated and registration.status is RegistrationStatus.WAITLISTED
-        if may_be_prorated:
+        if event.spec.prorated and registration.status is RegistrationStatus.WAITLISTED:
             # Show the price for the remaining days. Prorating modifies the order, so work on a copy.
             registration = replace(registration)
             prorate_waiting_tickets(event, registration, now_ms)
@@ -161,7 +156,6 @@ class RegistrationViewLoader:
             orders_ahead,
         )
         builder.summed_occurrences = await self._booked_occurrences.refund_group(registration)
-        builder.refund_rules = await self._gateway.refund_rules(event)
         builder.holds_pass = await self._booked_occurrences.holds_pass(registration)
         builder.accepts_real_payments = await self._online_sales.accepts_real_payments(event)
         builder.chargebacks = await self._refunds.chargebacks(access)

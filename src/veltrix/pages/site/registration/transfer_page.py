@@ -21,6 +21,7 @@ from veltrix.domain.orders.registration import PaymentMethod, Registration, Regi
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.passes import valid_until_ms
 from veltrix.domain.rules.lookup import active_addons
+from veltrix.domain.rules.transfers import splits_off
 from veltrix.domain.slots.schedule import as_scheduled, party_schedule
 from veltrix.domain.statement import unpaid_minor
 from veltrix.features.registrations.access import RegistrationAccess
@@ -186,9 +187,7 @@ class TicketTransferPages:
             updated_registration = outcome.registration
         if updated_registration is None:  # not decided yet
             # The link depends on whether the ticket will move to a registration of its own.
-            split = await self._registrations.transfer_splits_off(
-                access.registration, ticket.number, access.cached_event.partition
-            )
+            split = splits_off(access.registration, ticket.number)
             return f"/r/{await self._offers.new_holder_link(access.registration, ticket, split=split)}"
         return f"/r/{await self._new_link(updated_registration, ticket)}"
 

@@ -294,8 +294,6 @@ class BookingPages:
             )
             if is_course:
                 page = _with_course_terms(page, view.event.spec, first_spec, fmt)
-            elif not await self._operations.accepts_transfer(page.id):
-                page = _without_bank_transfer(page, fmt)
             is_chosen = is_course or "all" in values or DATE_PREFIX + page.id in values
             offers.append(DateOffer(view, page, check.applied, is_chosen))
         chosen_checks = [
@@ -376,14 +374,6 @@ def _with_course_terms(
         spec, fmt.language, fmt.now_ms, Course.beginning_with(first_spec)
     )
     return page._replace(ways_to_pay=methods, returning=cancellation_terms)
-
-
-def _without_bank_transfer(page: EventPageView, fmt: Formatter) -> EventPageView:
-    """Remove bank transfer as a method. If it was the only one, say that dates must be ordered separately."""
-    methods = [way for way in page.ways_to_pay if way.value != PaymentMethod.TRANSFER]
-    if methods or not page.ways_to_pay:
-        return page._replace(ways_to_pay=methods)
-    return page._replace(closed=texts(fmt.language, "pages")["several_separate"])
 
 
 def _apply_ticket_choice(values: dict[str, str], spec: EventSpec) -> None:

@@ -207,7 +207,6 @@ def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
             series.updates,
             base.event_cache,
             features.rescheduling,
-            base.submitter.gateway,
         ),
         ClosureOperations(
             base.ports.queries,
@@ -215,7 +214,6 @@ def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
             features.jobs.runner,
             base.stores.series,
             series.updates,
-            base.submitter.gateway,
         ),
         RebookingOperations(base.links, series.rebooking),
         features.bookings.operations,
@@ -360,7 +358,7 @@ def _lists(base: Foundation, features: Features) -> list[object]:
         reports,
         ReportFileOperations(base.ports.clock, base.event_cache, isolation, reports),
         SalesReportOperations(base.ports, base.orders, base.stores.series, isolation),
-        SeatingPlanOperations(base.settings, base.submitter.gateway, isolation),
+        SeatingPlanOperations(base.settings, isolation),
         ImportOperations(
             base.settings,
             base.event_cache,
@@ -416,7 +414,7 @@ def _door(base: Foundation, features: Features) -> list[object]:
 
 def _organizers(base: Foundation, features: Features) -> list[object]:
     short_links = ShortLinkOperations(base.ports, base.settings, base.signer, base.event_cache)
-    presentations = PresentationOperations(base.stores.presentations, features.images, base.submitter.gateway)
+    presentations = PresentationOperations(base.stores.presentations, features.images)
     brandings = BrandingOperations(
         base.settings,
         base.links,
@@ -446,9 +444,7 @@ def _organizers(base: Foundation, features: Features) -> list[object]:
         SeriesPresentationOperations(
             base.stores.series, presentations, features.jobs.runner, base.event_cache
         ),
-        LegalTextOperations(
-            base.settings, base.submitter.gateway, base.stores.brandings, base.stores.legal_texts
-        ),
+        LegalTextOperations(base.settings, base.stores.brandings, base.stores.legal_texts),
         short_links,
         PosterOperations(
             base.ports,
@@ -527,7 +523,6 @@ def _personal_data(base: Foundation, features: Features) -> list[object]:
         ConsentOperations(person_lookup(base, features), features.mails.news_consents),
         organization_erasure(base, features),
         NameExpiryOperations(
-            base.submitter.gateway,
             ExpiryStore(base.ports, base.signer),
             name_expiry(base, features),
             features.jobs.runner,
@@ -558,7 +553,6 @@ def _mail_accounts(base: Foundation, features: Features) -> list[object]:
         MailAccountOperations(
             base.ports.clock,
             base.settings,
-            base.submitter.gateway,
             base.stores.mail_accounts,
             base.mail_states,
             UnsentMails(base.ports, base.signer, base.event_cache, notification),
@@ -603,7 +597,6 @@ def _jobs(base: Foundation, features: Features) -> list[object]:
         JobFileOperations(jobs.runner, jobs.files),
         BulkActionOperations(
             base.signer,
-            base.submitter.gateway,
             base.notification,
             jobs.runner,
             bulk.actions.job_kind,

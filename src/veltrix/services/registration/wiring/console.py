@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from veltrix.domain.identifiers import EVENT
 from veltrix.features.door.access import DoorAccess
 from veltrix.features.invoices.issuer import InvoiceDetailsOperations
 from veltrix.features.messaging.direct_mails import DirectMailer
@@ -273,11 +272,6 @@ def _sign_in_mails(base: Foundation, sign_ins: SignIns, mailer: DirectMailer) ->
 
 
 def _console_pages(base: Foundation, sign_ins: SignIns, jobs: JobRunner) -> ConsolePages:
-    async def has_rules(event_id: str, version: int) -> bool:
-        # `event_id` may be the id of a series, which has no partition. Partition 0 is then checked instead.
-        partition = (await base.event_cache.find(event_id)).partition if event_id.startswith(EVENT) else 0
-        return await base.submitter.gateway.has_rules(partition, version)
-
     return ConsolePages(
         base.ports,
         base.settings,
@@ -288,7 +282,6 @@ def _console_pages(base: Foundation, sign_ins: SignIns, jobs: JobRunner) -> Cons
         base.router,
         base.mail_states,
         jobs,
-        has_rules,
         RecordStore(base.ports.documents, base.signer, base.ports.entropy, "outdated-translation", str),
         {name: provider.traits for name, provider in base.stores.payment_accounts.providers.items()},
         lambda: base.submitter.gateway.append_health.can_append,

@@ -72,7 +72,7 @@ from veltrix.features.series.passes.sync import PassSaleSync
 from veltrix.features.series.rebooking.copying import RegistrationCopier
 from veltrix.features.series.rebooking.job import RebookingJob
 from veltrix.features.series.rebooking.offers import Rebookings
-from veltrix.features.series.rebooking.rebooking_legacy import FindBuyer, LegacyRebookingJob
+from veltrix.features.series.rebooking.rebooking_legacy import LegacyRebookingJob
 from veltrix.features.series.rebooking.replacement import Replacements
 from veltrix.features.series.records import SeriesStore
 from veltrix.features.series.update_recipients import UpdateRecipients
@@ -243,7 +243,15 @@ class SeriesParts:
             base.stores.message_barriers,
         )
         self.rebooking = _rebookings(
-            base, runner, self.generator.store, invoices.build_invoice_request, invoices.buyer, refund_files
+            base, runner, self.generator.store, invoices.build_invoice_request, refund_files
+        )
+        self.legacy_rebooking = LegacyRebookingJob(
+            base.ports.clock,
+            base.event_cache,
+            base.system_commands,
+            base.stores.refund_accounts,
+            self.rebooking.replacements,
+            invoices.buyer,
         )
 
         self.pass_sales = PassSaleOperations(
@@ -255,7 +263,6 @@ class SeriesParts:
             store,
             jobs.requests,
             self.pass_sync,
-            base.submitter.gateway,
         )
 
 
@@ -347,7 +354,7 @@ class BulkParts:
             base.people,
             send_tickets,
             payments.problems,
-            TicketDiscontinuation(base.submitter.gateway, base.ports.clock, jobs.requests),
+            TicketDiscontinuation(base.ports.clock, jobs.requests),
             TagChanges(base.ports.clock, base.stores.notes, base.actors, base.record_webhooks),
         )
         self.slots = SlotOperations(
@@ -506,9 +513,7 @@ class Features:
         """Set `messages` and `print_designs`, and return the copier that uses them."""
         ports = base.ports
         self.messages = message_sender(base, self.jobs.runner)
-        self.print_designs = PrintDesigns(
-            ports.documents, ports.clock, ports.entropy, base.signer, base.submitter.gateway
-        )
+        self.print_designs = PrintDesigns(ports.documents, ports.clock, ports.entropy, base.signer)
         return RecordCopier(ports.clock, base.event_cache, self.messages, self.print_designs)
 
     def _build_rescheduling(self, base: Foundation) -> RescheduleOperations:
@@ -553,7 +558,7 @@ class Features:
             series.generator.job_kind,
             series.updates.job_kind,
             series.rebooking.job_kind,
-            series.rebooking.legacy_job_kind,
+            series.legacy_rebooking.job_kind,
             self.bookings.actions.job_kind,
             self.bookings.email_sync.job_kind,
             series.pass_sales.job_kind,
@@ -728,7 +733,6 @@ def _rebookings(
     runner: JobRunner,
     store: SeriesStore,
     build_invoice_request: InvoiceWishBuilder,
-    find_buyer: FindBuyer,
     refund_files: RefundFiles,
 ) -> Rebookings:
     clock = base.ports.clock
@@ -741,7 +745,6 @@ def _rebookings(
         base.ports, base.signer, cache, base.submitter, store, copier, build_invoice_request
     )
     job = RebookingJob(clock, cache, gateway, commands, accounts, replacements)
-    legacy_job = LegacyRebookingJob(clock, cache, commands, accounts, replacements, find_buyer)
     return Rebookings(
         base.ports,
         cache,
@@ -752,7 +755,6 @@ def _rebookings(
         replacements,
         refund_files,
         job,
-        legacy_job,
         base.memberships,
     )
 

@@ -21,9 +21,7 @@ def follower_handlers(base: Foundation, features: Features, pages: Pages) -> lis
         ports, base.signer, base.settings, mails.requested, _backlog(base), mails.deletion
     )
     return [
-        FollowerOperations(
-            base.signer, base.submitter.gateway, stores.follow_settings, stores.followers, stores.sale_alerts
-        ),
+        FollowerOperations(base.signer, stores.follow_settings, stores.followers, stores.sale_alerts),
         SignUpPages(
             ports.queries,
             ports.clock,

@@ -275,7 +275,7 @@ class Foundation:
         self.journal = self._build_journal()
         # Queues the webhooks about records, which change without a fact.
         self.record_webhooks = RecordWebhooks(
-            self.ports.queries, self.ports.clock, self.notification, stores.changes, stores.restores
+            self.ports.clock, self.notification, stores.changes, stores.restores
         )
         self.registration_rows = RegistrationRows(self.ports.vault, self.signer, self.stores.notes)
 

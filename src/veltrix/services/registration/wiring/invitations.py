@@ -62,7 +62,6 @@ class InvitationParts:
             InvitationOperations(
                 ports.clock,
                 cache,
-                base.submitter.gateway,
                 stores.series,
                 stores.locks,
                 jobs,

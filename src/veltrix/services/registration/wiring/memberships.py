@@ -17,7 +17,7 @@ def membership_handlers(base: Foundation, features: Features) -> list[object]:
     editor = ListEditor(base.stores.memberships, base.stores.locks, days)
     usage = ListUsage(base.ports.queries, base.stores.series)
     return [
-        MembershipListOperations(editor, usage, base.submitter.gateway, base.ports.clock),
+        MembershipListOperations(editor, usage, base.ports.clock),
         MembershipOperations(editor, base.ports.clock),
         MembershipImportOperations(
             base.ports, base.settings, base.signer, editor, features.jobs.files, base.isolation

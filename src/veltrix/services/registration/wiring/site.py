@@ -101,8 +101,7 @@ class PublicEvents:
         )
         self.views = EventViews(
             ports.queries, ports.clock, base.stores.series, pages, self.lists, features.invoices.details,
-            base.stores.payment_accounts, base.stores.follow_settings, base.submitter.gateway,
-        )  # fmt: skip
+            base.stores.payment_accounts, base.stores.follow_settings, )  # fmt: skip
         self.preloader = EventPreloader(ports, base.event_cache, self.views, self.lists)
 
 
@@ -122,7 +121,7 @@ def site_handlers(
     )
     bounced_attendees = BouncedAttendeesSection(base.ports.vault, base.deliverability)
     invitations = features.registrations.invitation_links
-    companions = CompanionSection(base.ports.queries, pages, invitations, base.submitter.gateway)
+    companions = CompanionSection(base.ports.queries, pages, invitations)
     passes = _pass_sections(base, features, pages)
     # The keys are template variables. `together` is a multi-date booking.
     section_loaders: dict[str, SectionLoader] = {
@@ -170,7 +169,6 @@ def _view_loader(base: Foundation, refunds: RefundStatus) -> RegistrationViewLoa
     return RegistrationViewLoader(
         base.ports.queries,
         base.ports.vault,
-        base.submitter.gateway,
         base.links,
         base.waitlists,
         base.stores.payment_accounts,
