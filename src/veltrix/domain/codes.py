@@ -40,8 +40,7 @@ def find_code(spec: EventSpec, name: str) -> AccessCode | None:
 
 def locked_ticket_types(spec: EventSpec) -> frozenset[str]:
     """Return the keys of the ticket types that require a code; "" stands for the whole event."""
-    # In events from the first release, any code locks the whole event.
-    if not spec.codes_by_ticket_type:
+    if not spec.codes_by_ticket_type:  # any code locks the whole event
         return frozenset([""]) if spec.access_codes else frozenset()
     locked = {ticket_type.key for ticket_type in spec.ticket_types if ticket_type.needs_code}
     for code in (*spec.access_codes, *(batch.effect for batch in spec.code_batches)):
@@ -95,7 +94,7 @@ def count_invitation(uses: dict[str, int], number: int, change: int) -> None:
 
 
 def has_inactive_batches(spec: EventSpec) -> bool:
-    """Whether the event has single-use codes, but the first release's code rules, which ignore them."""
+    """Whether the event has single-use codes, which are ignored without `codes_by_ticket_type`."""
     return bool(spec.code_batches) and not spec.codes_by_ticket_type
 
 

@@ -240,7 +240,7 @@ TEST_PAYMENT: Final = "test_payment"
 ACCOUNT_SETTLED: Final = "account_settled"
 """The reason of a change that corrected VAT, or removed the unpaid charges for a cancelled event."""
 POSTPONEMENT_RESTORED: Final = "undated"
-"""The reason of a change that recorded when a cancelled event was postponed, which earlier rules had lost."""
+"""The reason of a change that added the missing time of a postponement to a cancelled event."""
 VAT_RESTORED: Final = "vat"
 """The reason of an event's change that only restored its VAT history. It leads to no notice."""
 

@@ -67,7 +67,6 @@ REFERRAL_MAX_CHARS: Final = 40  # a longer one is cut
 POOLS_MAX: Final = 50
 TICKET_TYPES_MAX: Final = 50
 POOLS_PER_TICKET_TYPE_MAX: Final = 12
-POOLS_PER_TICKET_TYPE_BASE_MAX: Final = 5  # under the base rules
 CAPACITY_MAX: Final = 10_000_000
 ONLINE_SEATS: Final = 10_000  # of a new online event, unless the organizer enters a number
 WINDOWS_MAX: Final = 20

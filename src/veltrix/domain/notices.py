@@ -99,8 +99,7 @@ class Addressee:
     """One person who gets a notice, and its kind.
 
     `key_id` names the key of the encrypted payload with their name and address. `recipient` is their keyed
-    e-mail hash. It is None for somebody who received a single ticket before rules version 4, because their
-    ticket does not store the hash.
+    e-mail hash. It is None for the recipient of a single ticket that does not store the hash.
     """
 
     kind: NoticeKind

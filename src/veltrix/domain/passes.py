@@ -150,18 +150,17 @@ def extended_pass(spec: EventSpec, registration: Registration, at_ms: int) -> Pa
     return replace(state, until_ms=until_ms) if until_ms > valid_until_ms(spec, registration) else state
 
 
-def service_time(spec: EventSpec, registration: Registration, *, from_joining: bool) -> tuple[str, str]:
+def service_time(spec: EventSpec, registration: Registration) -> tuple[str, str]:
     """Return the start and end of an invoice's period of service, in local time.
 
     The period is the event, the days of somebody who joined late or left early, or the validity of a pass.
-    With `from_joining`, the remaining days count from when the tickets got their seats. Older rules versions
-    pass False, and count from the purchase.
+    The remaining days count from when the tickets got their seats.
     """
     if not pass_terms_of(spec, registration):
         # With prorated prices, the buyer pays only for the days that remained.
         ordered_ms = bought_ms(registration)
         join_times_ms = [
-            ticket.late_join.at_ms if from_joining and ticket.late_join else ordered_ms
+            ticket.late_join.at_ms if ticket.late_join else ordered_ms
             for ticket in registration.tickets(with_ended=True)
         ]
         joined_ms = min(join_times_ms, default=ordered_ms)

@@ -98,20 +98,14 @@ class Person:
 
     registrations: int = 0
     ticket_count: int = 0
-    donation_orders: int = 0
-    """The registrations without tickets. Only earlier rules versions limit these and `donations`."""
-    donations: int = 0
     proven_ticket_types: tuple[str, ...] = ()
     """The type of each ticket in the orders that the person placed as a member, sorted."""
 
     def count(self, registration: Registration, sign: int = 1) -> None:
         """Add an active registration, or subtract it if `sign` is -1."""
-        if registration.is_donation:
-            self.donation_orders += sign
-        else:
+        if not registration.is_donation:
             self.registrations += sign
         self.ticket_count += sign * len(registration.tickets())
-        self.donations += sign * len(registration.donations())
         if registration.memberships:
             counts = Counter(self.proven_ticket_types)
             for type_key in registration.proven_ticket_types():
@@ -158,8 +152,6 @@ class EventState:
 
     The ledger stores only the total, and recounts the tickets when it loads the event.
     """
-    unpaid_donations: Counter[str] = field(default_factory=Counter)
-    """Unpaid donations, counted like `unpaid`. Only older rules limit them; the stored total has both."""
     entries: Entries = field(default_factory=Entries)
     """The entries of the draw. They are complete only while a draw is pending."""
     occupancy: Occupancy | None = field(default=None, compare=False)
@@ -282,19 +274,18 @@ class EventState:
     def count_unpaid(self, registration: Registration, sign: int = 1) -> int:
         """Add the registration's unpaid tickets to `unpaid` (or subtract, if `sign` is -1).
 
-        Return the change.
+        Return the change of the stored total, which includes donations.
         """
         origin = registration.origin
         if origin is UNSET or not (items := unpaid_items(registration)):
             return 0
         # A buyer who has confirmed their address by mail no longer counts against their network.
         keys = (origin.mailbox,) if origin.verified else (origin.network, origin.mailbox)
+        tickets = sum(not item.donation for item in items)
         for key in keys:
-            for item in items:
-                counts = self.unpaid_donations if item.donation else self.unpaid
-                counts[key] += sign
-                if not counts[key]:
-                    del counts[key]
+            self.unpaid[key] += sign * tickets
+            if not self.unpaid[key]:
+                del self.unpaid[key]
         return sign * len(items)
 
     def replace_event(self, event: Event) -> None:

@@ -37,7 +37,6 @@ from veltrix.domain.accounts.account import (
 from veltrix.domain.commands import ReturnMoney, Withdraw
 from veltrix.domain.events.event import Day, Event, EventStatus, TicketType
 from veltrix.domain.history.accounts import account_of, open_account, unrecorded_promises
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.allocation import is_undecided, settle
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.day_refunds import apply_missed_reductions, pending_days
@@ -49,7 +48,7 @@ from veltrix.domain.money.returns import ReturnedBy, donations_of_others, judge_
 from veltrix.domain.orders.registration import SEATED, PaymentState, Registration, RegistrationStatus, Ticket
 from veltrix.domain.passes import apply_withdrawal
 from veltrix.domain.rules.admission import ticket_code_at
-from veltrix.domain.rules.lookup import store_account_fixes, tickets_with
+from veltrix.domain.rules.lookup import mark_account, tickets_with
 from veltrix.domain.rules.rebooking import hand_over_tickets
 from veltrix.domain.rules.refunds import apply_decision
 
@@ -331,11 +330,12 @@ def _statement(registrations: Iterable[tuple[Event, Registration]], belongs: _Se
 def _with_promised_refunds(event: Event, registration: Registration) -> tuple[Registration, Account]:
     """Return the registration and its account, in which promised refunds are owed.
 
-    Older releases did not store promised refunds. Settling a copy moves them from undecided to owed.
+    A registration without an account lacks its promised refunds. Settling a copy moves them from undecided
+    to owed.
     """
     account = account_of(event.spec, registration)
-    is_undecided_by_old_rules = registration.account is UNSET and account.funds_minor(Pot.UNDECIDED)
-    if is_undecided_by_old_rules and unrecorded_promises(event.spec, registration):
+    may_lack_promises = registration.account is UNSET and account.funds_minor(Pot.UNDECIDED)
+    if may_lack_promises and unrecorded_promises(event.spec, registration):
         registration = _settled_copy(event, registration)
         account = account_of(event.spec, registration)
     return registration, account
@@ -458,14 +458,13 @@ def if_cancelled(
     ticket: Ticket | None,
     now_ms: int,
     by: ReturnedBy = ReturnedBy.CONTACT,
-    rules: int = NEWEST_RULES,
 ) -> Registration:
     """Return the registration as it would be after the return of a ticket, or of the whole order for None."""
     registration = _with_day_refunds(event, registration)
     after = _settled_copy(event, registration)
-    store_account_fixes(after)
-    verdict = judge_return(event.spec, registration, ticket, now_ms, by, rules)
-    apply_return(event, registration, after, verdict, rules)
+    mark_account(after)
+    verdict = judge_return(event.spec, registration, ticket, now_ms, by)
+    apply_return(event, registration, after, verdict)
     settle(event, after)
     return after
 
@@ -478,7 +477,6 @@ def if_decided(
     keep: bool = False,
     from_day: str = "",
     unused: bool = False,
-    rules: int = NEWEST_RULES,
 ) -> Registration:
     """Return the registration as it would be after the organizer decides on a refund.
 
@@ -497,14 +495,11 @@ def if_decided(
             from_day=from_day or UNSET,
             unused=unused or UNSET,
         ),
-        rules,
     )
     return after
 
 
-def granted_refund_minor(
-    event: Event, registration: Registration, percent: int = 0, rules: int = NEWEST_RULES
-) -> int:
+def granted_refund_minor(event: Event, registration: Registration, percent: int = 0) -> int:
     """Return the amount owed if the organizer waives all open fees; 0 if that changes nothing.
 
     With `percent`, return the amount that this discount adds to the refund.
@@ -512,22 +507,18 @@ def granted_refund_minor(
     before = statement_of(event, registration)
     if not before.paid_minor:
         return 0
-    after = statement_of(event, if_decided(event, registration, percent=percent, rules=rules))
+    after = statement_of(event, if_decided(event, registration, percent=percent))
     if percent:
         return max(0, after.refundable_minor - before.refundable_minor)
     return after.owed_minor if after.owed_minor > before.owed_minor else 0
 
 
-def remainder_refund_minor(
-    event: Event, registration: Registration, from_day: str, rules: int = NEWEST_RULES
-) -> int:
+def remainder_refund_minor(event: Event, registration: Registration, from_day: str) -> int:
     """Return the additional refund for a cancelled event's days from `from_day` on.
 
     If `from_day` is empty, return the additional refund for unused tickets.
     """
-    after = statement_of(
-        event, if_decided(event, registration, from_day=from_day, unused=not from_day, rules=rules)
-    )
+    after = statement_of(event, if_decided(event, registration, from_day=from_day, unused=not from_day))
     return max(0, after.owed_minor - statement_of(event, registration).owed_minor)
 
 
@@ -542,18 +533,9 @@ def with_changed_tickets(
 
 
 def if_moved(
-    event: Event,
-    registration: Registration,
-    item: Ticket,
-    target: TicketType,
-    now_ms: int,
-    *,
-    as_checkout: bool = True,
+    event: Event, registration: Registration, item: Ticket, target: TicketType, now_ms: int
 ) -> Registration:
-    """Return the registration as it would be if the organizer changed a ticket or add-on to type `target`.
-
-    With `as_checkout`, the order's quantity discount is recomputed, as rules version 13 and later do.
-    """
+    """Return the registration as it would be if the organizer changed a ticket or add-on to type `target`."""
     registration = _with_day_refunds(event, registration)
     tickets = {other.number: other for other in registration.items}
     # A group ticket changes through its first member. An add-on uses the discount code of its ticket.
@@ -562,8 +544,7 @@ def if_moved(
     moved = reprice_ticket(event, registration, item, target, ticket_code_at(event.spec, ticket, now_ms))
     after = _settled_copy(event, registration)
     after.items = tickets_with(after, moved)
-    if as_checkout:
-        share_quantity_discount(event, after)
+    share_quantity_discount(event, after)
     settle(event, after)
     return after
 

@@ -99,13 +99,10 @@ def counted_pools(pools_of_each_type: Iterable[Collection[str]]) -> Iterator[str
         uncovered = [pools for pools in uncovered if pool not in pools]
 
 
-def must_queue(
-    event: EventState, need: PoolDemand, free: Mapping[str, int] | None, *, ignores_pause: bool
-) -> bool:
+def must_queue(event: EventState, need: PoolDemand, free: Mapping[str, int] | None) -> bool:
     """Return whether a new party must queue instead of taking free seats.
 
-    `free` replaces the event's current counts of free seats. With `ignores_pause`, a paused waitlist has no
-    priority in an event with time slots, as under earlier rules.
+    `free` replaces the event's current counts of free seats.
     """
     # Once a draw has closed, its pools are reserved for the winners.
     if (draw := event.event.draw) is not None and draw.reserves(need):
@@ -116,8 +113,7 @@ def must_queue(
         free = event.free_seats()
     strict = _is_strict(event)
     pools = {pool for pool, _ in need}
-    is_paused = not ignores_pause and is_waitlist_paused(event.event)
-    if event.has_slots and event.is_waitlist_checked and not is_paused:
+    if event.has_slots and event.is_waitlist_checked and not is_waitlist_paused(event.event):
         # All possible promotions have been made. A party that fits and still waits wants a time slot that has
         # begun, so it has no priority.
         return strict and any(_is_short(other_need, pools, free) for other_need, _ in event.waiting.lines())
@@ -231,24 +227,15 @@ def _is_paid_later(ticket: Ticket) -> bool:
     return ticket.arranged is not UNSET and ticket.arranged.kind is Arrangement.PAY_LATER
 
 
-def promotions(
-    event: EventState,
-    now_ms: int,
-    most: int,
-    *,
-    offering: bool,
-    readmit: _Readmit | None = None,
-    as_planned: bool = False,
-    lowers_prices: bool = False,
-) -> list[Fact]:
+def promotions(event: EventState, now_ms: int, most: int, *, offering: bool, readmit: _Readmit) -> list[Fact]:
     """Return the facts that promote up to `most` parties and add-ons, in order of arrival.
 
     `offering` means that seats have just become free, so any party that fits may take them. Otherwise a
     strict waitlist promotes a party only if none of its pools is short for an earlier party, so that joining
-    the waitlist is no way to jump the queue. With `readmit`, a party's add-ons are promoted together with it.
-    See `_fitting_needs` for `as_planned`. More promotions may be due once the caller has applied the facts.
+    the waitlist is no way to jump the queue. `readmit` adjusts a party's tickets before it gets its seats,
+    together with its add-ons. More promotions may be due once the caller has applied the facts.
     """
-    if not (fitting := _fitting_needs(event, now_ms, as_planned=as_planned)):
+    if not (fitting := _fitting_needs(event, now_ms)):
         return []
     forbids_overtaking = not offering and _is_strict(event)
     event_id, organizer, free = event.event.id, event.event.organizer, event.free_seats()
@@ -278,13 +265,12 @@ def promotions(
         _advance_head(heads, need, queues[need])
         if addon is None:
             kind, promoted = FactKind.REGISTRATION_PROMOTED, waiting.following(now_ms)
-            if readmit:
-                readmit(promoted)
-                promoted.items = tuple(_with_available_addons(event, promoted, heads, free))
-            give_seats(event, promoted, now_ms, lowers_prices=lowers_prices)
+            readmit(promoted)
+            promoted.items = tuple(_with_available_addons(event, promoted, heads, free))
+            give_seats(event, promoted, now_ms)
         else:
             kind = FactKind.ADDON_PROMOTED
-            promoted = _with_promoted_addon(event, waiting, addon, now_ms, lowers_price=lowers_prices)
+            promoted = _with_promoted_addon(event, waiting, addon, now_ms)
             updated_by_id[registration_id] = promoted
         facts.append(Fact(kind, event_id, organizer, promoted, ticket_number=addon, skipped=skipped))
         if addon is None and promoted.waits():
@@ -307,7 +293,7 @@ def promote_chosen(event: EventState, party: Registration, now_ms: int) -> None:
     take_seats(free, event.need_of(party.ticket_kinds()))
     heads = {need: queue[0] for need, queue in event.waiting.lines()}
     party.items = tuple(_with_available_addons(event, party, heads, free))
-    give_seats(event, party, now_ms, lowers_prices=True)
+    give_seats(event, party, now_ms)
 
 
 def _with_available_addons(
@@ -338,19 +324,15 @@ def _with_available_addons(
         yield ticket
 
 
-def _fitting_needs(event: EventState, now_ms: int, *, as_planned: bool) -> list[PoolDemand]:
-    """Return the needs of the waitlist's queues that can be given seats now.
-
-    With `as_planned`, the slots of a postponed event begin at their old times, as under earlier rules.
-    """
+def _fitting_needs(event: EventState, now_ms: int) -> list[PoolDemand]:
+    """Return the needs of the waitlist's queues that can be given seats now."""
     if not event.waiting.parties or not _may_promote(event, now_ms):
         return []
     fitting = [need for need, _ in event.waiting.lines() if fits(event, need)]
     if (draw := event.event.draw) is not None:
         fitting = [need for need in fitting if not draw.reserves(need)]
     if event.has_slots:
-        spec = event.event.spec.as_planned() if as_planned else event.event.spec
-        fitting = [need for need in fitting if not _has_begun(spec, need, now_ms)]
+        fitting = [need for need in fitting if not _has_begun(event.event.spec, need, now_ms)]
     return fitting
 
 
@@ -374,23 +356,15 @@ def is_waitlist_paused(event: Event) -> bool:
     return event.status is EventStatus.CLOSED and not (waitlist and waitlist.promote_after_close)
 
 
-def give_seats(
-    event: EventState,
-    after: Registration,
-    now_ms: int,
-    *,
-    has_waited: bool = True,
-    lowers_prices: bool = False,
-) -> None:
+def give_seats(event: EventState, after: Registration, now_ms: int, *, has_waited: bool = True) -> None:
     """Hold or confirm the registration `after` in place. Its tickets must fit.
 
     A booking buys several dates of a series at once, with one registration each. A new registration of a
     booking is held even if nothing is due, until all the dates have seats.
     """
-    if lowers_prices:
+    if has_waited:
         apply_lowered_prices(event.event, after)
-    if has_waited:  # a new registration begins as confirmed
-        after.status = RegistrationStatus.CONFIRMED
+        after.status = RegistrationStatus.CONFIRMED  # a new registration already has this status
     ttl_s = first_hold_s(event, after, promoted=has_waited)
     if ttl_s is None and after.booking is not UNSET and not has_waited:
         ttl_s = limits.BOOKING_HOLD_S
@@ -422,11 +396,9 @@ def _pay_until_ms(event: EventState, now_ms: int, days: int) -> int:
 
 
 def _with_promoted_addon(
-    event: EventState, registration: Registration, number: int, now_ms: int, *, lowers_price: bool
+    event: EventState, registration: Registration, number: int, now_ms: int
 ) -> Registration:
-    addon = registration.item(number)
-    if lowers_price:
-        addon = with_lowered_price(event.event, registration, addon)
+    addon = with_lowered_price(event.event, registration, registration.item(number))
     addon = seated_addon(event, registration, addon, addon.price_minor, now_ms, promoted=True)
     after = registration.following(now_ms)
     after.set_tickets(tuple(addon if item.number == number else item for item in registration.items))

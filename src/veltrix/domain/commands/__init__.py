@@ -5,8 +5,7 @@ command log. `veltrix.domain.decider` reads the log in order and accepts or refu
 sees personal data: `payload` holds Ada's data encrypted, and `person` is a keyed hash of her e-mail address.
 Its clock, "log time", comes from the log's timestamps, so that a replay gives the same results.
 
-Fields that were added later default to `UNSET`, which is not written. "Since rules 11" means that versions of
-the business rules before 11 ignore the field.
+Stored commands may lack the fields that default to `UNSET`, which is not written.
 """
 
 from __future__ import annotations
@@ -112,7 +111,7 @@ class CancelEvent(Struct, frozen=True):
     """Cancel the event. This is a single fact, however many registrations there are."""
 
     postponed_ms: int | UnsetType = UNSET
-    """When the event was postponed, if earlier rules lost that time when they cancelled the event."""
+    """When the event was postponed, for an event that was cancelled without recording that time."""
 
 
 class EndEvent(Struct, frozen=True):
@@ -222,21 +221,21 @@ class Register(Struct):
     visit: PassVisit | UnsetType = UNSET
     """The visit of a multi-visit pass that pays for the registration."""
     lead_ms: int | UnsetType = UNSET
-    """See `Payment.lead_ms`; since rules 8."""
+    """See `Payment.lead_ms`."""
     course: bool | UnsetType = UNSET
-    """Whether the event is an occurrence of a series that is sold only as a whole; since rules 9."""
+    """Whether the event is an occurrence of a series that is sold only as a whole."""
     order: str | UnsetType = UNSET
     """The id of the existing order, if this registration replaces one for another occurrence."""
     max_total_minor: int | UnsetType = UNSET
-    """The total that the buyer was shown. A registration that costs more is refused; since rules 11."""
+    """The total that the buyer was shown. A registration that costs more is refused."""
     arrangement: Arrangement | UnsetType = UNSET
-    """The payment arrangement for all tickets. Only organizers can set one; since rules 11."""
+    """The payment arrangement for all tickets. Only organizers can set one."""
     invitation: Invited | UnsetType = UNSET
-    """The invitation that this registration accepts; since rules 11."""
+    """The invitation that this registration accepts."""
     paid: bool | UnsetType = UNSET
-    """Whether the organizer has already received the total of a pay-later order; since rules 11."""
+    """Whether the organizer has already received the total of a pay-later order."""
     origin: Origin | UnsetType = UNSET
-    """Where the request came from, if the event's limit on unpaid tickets applies; since rules 11."""
+    """Where the request came from, if the event's limit on unpaid tickets applies."""
     verifiable: bool | UnsetType = UNSET
     """Whether mail works, so that an order with an `origin` can be confirmed by a mailed code."""
     paid_by: MoneySource | UnsetType = UNSET
@@ -375,9 +374,9 @@ class Cancel(Struct, frozen=True):
     moved: bool | UnsetType = UNSET
     """Whether the person is rebooking to another occurrence of the series."""
     fee_minor: int | UnsetType = UNSET
-    """This occurrence's share of the fee for cancelling a series sold as a whole; since rules 10."""
+    """This occurrence's share of the fee for cancelling a series sold as a whole."""
     declines: bool | UnsetType = UNSET
-    """Whether the person declines their invitation; since rules 11."""
+    """Whether the person declines their invitation."""
     suspicious: bool | UnsetType = UNSET
     """Whether the registration is one of many unpaid ones from the same network or mailbox."""
     unless_confirmed: bool | UnsetType = UNSET
@@ -425,9 +424,9 @@ class Transfer(Struct, frozen=True):
     corrects: bool | UnsetType = UNSET
     """Whether this only corrects the same person's e-mail address."""
     friends: tuple[int, ...] | UnsetType = UNSET
-    """The numbers of unclaimed tickets whose links stay valid; rules 10 and earlier."""
+    """The numbers of unclaimed tickets whose links stay valid. Only stored commands have them."""
     follows: bool | UnsetType = UNSET
-    """Whether the correction applies in any status and ignores the per-person limit; since rules 9."""
+    """Whether the correction applies in any status and ignores the per-person limit."""
     order: str | UnsetType = UNSET
     """The order id of the former holder whose address is corrected."""
     invoiced: bool | UnsetType = UNSET
@@ -606,7 +605,7 @@ class CorrectPass(Struct, frozen=True):
 class Withdraw(Struct, frozen=True):
     """Withdraw from the purchase of a pass within the statutory period, refunding the unused part.
 
-    `admitted` (since rules 8) lists visits that took place although their booked start is still to come, and
+    `admitted` lists visits that took place although their booked start is still to come, and
     `upcoming` those that did not although that start has passed.
     """
 

@@ -6,8 +6,8 @@ will refund. `BeginRefund` and `EndRefund` then enclose the provider's payout, w
 one that has already happened.
 
 `person` is always the keyed hash of the contact's e-mail address, and amounts are in minor units, such as
-cents. Commands are stored in a log and replayed under their original version of the business rules, so fields
-that only "rules 10 and earlier" need must remain. An `UNSET` field is not stored.
+cents. The log keeps every command, so a field must remain even if only stored commands have it. An `UNSET`
+field is not stored.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ from veltrix.domain.orders.registration import (
 class RecordPayment(Struct, frozen=True):
     """Record a received payment.
 
-    Negative amounts, `refund_failed`, `mistaken`, `told` and `of_giver` exist for rules 10 and earlier. Only
-    `rules/bridge` writes and reads them.
+    Only stored commands have a negative amount, `refund_failed`, `mistaken`, `told` or `of_giver`.
+    `history/payment_commands.py` translates such commands.
     """
 
     registration: str
@@ -54,7 +54,7 @@ class RecordPayment(Struct, frozen=True):
     day: str | UnsetType = UNSET
     """The local date of the payment, if earlier than today."""
     told: bool | UnsetType = UNSET
-    """For a refund, the older equivalent of `RecordRefund.announced`."""
+    """For a refund, the equivalent of `RecordRefund.announced`."""
     of_giver: bool | UnsetType = UNSET
     """Whether the money is that of a previous holder, who has transferred the ticket."""
     payment: str | UnsetType = UNSET
@@ -140,7 +140,7 @@ class BeginRefund(Struct, frozen=True):
 class EndRefund(Struct, frozen=True):
     """Record a refund's outcome.
 
-    The amount, source and reference repeat those of `BeginRefund`, because rules 10 and earlier need them.
+    The amount, source and reference repeat those of `BeginRefund`, and identify a refund that has another id.
     """
 
     registration: str
@@ -224,7 +224,7 @@ class ReturnMoney(Struct, frozen=True):
     keep: bool | UnsetType = UNSET
     """Whether the organizer instead keeps the remaining money for the cancelled tickets."""
     told: bool | UnsetType = UNSET
-    """Whether one mail about several occurrences announces the decision; since rules 10."""
+    """Whether one mail about several occurrences announces the decision."""
     from_day: str | UnsetType = UNSET
     """The first day to refund of a cancelled multi-day event."""
     elsewhere: bool | UnsetType = UNSET
@@ -251,7 +251,7 @@ class IssueInvoice(Struct, frozen=True):
     others_paid_minor: int | UnsetType = UNSET
     """The amount paid for the other registrations."""
     elsewhere: tuple[int, ...] | UnsetType = UNSET
-    """The numbers of tickets that were transferred with their invoice share under rules 10 or earlier."""
+    """The numbers of tickets that were transferred with their share of an invoice without an `order`."""
     order: str | UnsetType = UNSET
     others_due_ms: int | UnsetType = UNSET
     """The time until which the other registrations are held."""

@@ -50,7 +50,7 @@ class AccessCode(Struct, frozen=True):
     """Whether buying those ticket types requires a code."""
     valid: AddedLater[Window | None] = None
     encrypted: AddedLater[bytes | None] = None
-    """The code's text, so that the organizer can read it again; since rules version 11."""
+    """The code's text, so that the organizer can read it again."""
 
     def applies_to(self, ticket_types: Iterable[str]) -> bool:
         """Whether the code is valid for all these ticket types. A code that names none is valid for all."""

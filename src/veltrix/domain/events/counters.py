@@ -25,7 +25,7 @@ class Counters:
     """Named access to the counters that an event keeps in its `code_uses` mapping.
 
     The keys never change and cannot collide with an access code's hash. The mapping is used because every
-    database backend already stores it, and earlier releases preserve keys that they do not know.
+    database backend already stores it, and a process preserves the keys that it does not know.
     """
 
     last_invoice = _StoredCounter("invoices")

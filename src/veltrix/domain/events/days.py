@@ -40,7 +40,7 @@ class Day(PlannedPeriod, Struct, frozen=True):
     """How far all `MoveDay` commands together have moved the start; None if none has recorded that."""
 
     def distance_from_plan(self) -> timedelta:
-        """Return how far the day was moved by itself. Earlier rules recorded only the last move."""
+        """Return how far the day was moved by itself. Without `moved_minutes`, only the last move counts."""
         if self.moved_minutes is not None:
             return timedelta(minutes=self.moved_minutes)
         planned = self.moved_from or self.starts_local

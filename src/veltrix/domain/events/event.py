@@ -229,7 +229,7 @@ class SeriesAnnouncement(StrEnum):
     CHANGE = "change"
     CANCELLATION = "cancellation"
     REFUNDS = "refunds"
-    """The cancellation together with its refunds. Since rules version 9."""
+    """The cancellation together with its refunds."""
 
 
 class SeriesMembership(Struct, frozen=True):
@@ -256,12 +256,12 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
     venue: Text | None = None
     windows: tuple[Window, ...] = ()
     tickets_per_registration: Annotated[
-        int, Setting(since=1, least=1, most=limits.TICKETS_PER_REGISTRATION_MAX, added_later=False)
+        int, Setting(least=1, most=limits.TICKETS_PER_REGISTRATION_MAX, added_later=False)
     ] = field(default=limits.TICKETS_PER_REGISTRATION, name="seats_per_registration")
     tickets_per_person: Annotated[
-        int | None, Setting(since=1, least=1, most=limits.TICKETS_PER_PERSON_MAX, added_later=False)
+        int | None, Setting(least=1, most=limits.TICKETS_PER_PERSON_MAX, added_later=False)
     ] = field(default=None, name="seats_per_person")
-    one_per_email: Annotated[bool, Setting(since=1, added_later=False)] = False
+    one_per_email: Annotated[bool, Setting(added_later=False)] = False
     waitlist: Waitlist | None = None
     holds: Holds | None = None
     form: Form = field(default_factory=Form)
@@ -269,65 +269,61 @@ class EventSpec(PlannedPeriod, Struct, frozen=True):
     reminders: AddedLater[tuple[int, ...] | None] = None
     """When to send reminders, in hours before the start; None means one day before."""
     codes_by_ticket_type: AddedLater[bool] = field(default=False, name="codes_by_category")
-    """Whether a code locks only its ticket types. Otherwise, as in the first release, it locks the event."""
+    """Whether a code locks only its ticket types. Otherwise it locks the whole event."""
     code_batches: AddedLater[tuple[CodeBatch, ...]] = ()
     payment: AddedLater[PaymentTerms | None] = None
-    passing_on: Annotated[bool, Setting(since=4)] = True
+    passing_on: Annotated[bool, Setting()] = True
     """Whether tickets can be transferred to another person."""
-    returning: Annotated[bool, Setting(since=4)] = True
+    returning: Annotated[bool, Setting()] = True
     """Whether attendees may cancel. `returning_until` is the deadline in hours before the start."""
     check_in_lists: AddedLater[tuple[CheckInList, ...]] = ()
     """Separate check-in points. Without any, each ticket is checked in once."""
-    answers_kept_days: Annotated[int | None, Setting(since=1, least=1, most=limits.ANSWERS_KEPT_DAYS_MAX)] = (
-        None
-    )
+    answers_kept_days: Annotated[int | None, Setting(least=1, most=limits.ANSWERS_KEPT_DAYS_MAX)] = None
     """The number of days after the end until form answers are deleted; None keeps them."""
     programme: AddedLater[tuple[ProgrammeItem, ...]] = ()
-    archived: Annotated[bool, Setting(since=7)] = False
+    archived: Annotated[bool, Setting()] = False
     """Whether the event is listed separately, in the archive."""
-    returning_until: Annotated[int | None, Setting(since=7, most=limits.RETURNING_UNTIL_MAX_H)] = None
+    returning_until: Annotated[int | None, Setting(most=limits.RETURNING_UNTIL_MAX_H)] = None
     refund_steps: AddedLater[tuple[RefundStep, ...]] = ()
     """The refund policy. If it is empty, the organizer decides on each refund."""
     full_refund: AddedLater[FullRefund | None] = None
     languages: AddedLater[tuple[str, ...]] = ()
     """The offered languages; empty means all."""
-    attendee_names: Annotated[bool, Setting(since=1)] = False
+    attendee_names: Annotated[bool, Setting()] = False
     """Whether to ask for a name for each ticket."""
     metadata: AddedLater[tuple[tuple[str, str], ...]] = ()
     """The organizer's own key-value pairs."""
-    needs_approval: Annotated[bool, Setting(since=11)] = False
+    needs_approval: Annotated[bool, Setting()] = False
     """Whether all ticket types need the organizer's approval, regardless of their own setting."""
-    approval_days: Annotated[int, Setting(since=11, least=1, most=limits.APPROVAL_DAYS_MAX)] = (
-        limits.APPROVAL_DAYS
-    )
+    approval_days: Annotated[int, Setting(least=1, most=limits.APPROVAL_DAYS_MAX)] = limits.APPROVAL_DAYS
     series: AddedLater[SeriesMembership | None] = None
     days: AddedLater[tuple[Day, ...]] = ()
     """The days of a multi-day event, which lasts from the first to the last day that is not cancelled."""
-    invited_only: Annotated[bool, Setting(since=11)] = False
+    invited_only: Annotated[bool, Setting()] = False
     """Only invited people can register, and no public list has the event."""
     join_url: AddedLater[str | None] = None
     """The link to join online. Only holders of a valid ticket may see it."""
     unpaid_limit: AddedLater[UnpaidLimit | None] = None
     draw: AddedLater[Draw | None] = None
     """The draw that allocates the tickets, if any."""
-    one_application: Annotated[bool, Setting(since=12)] = False
+    one_application: Annotated[bool, Setting()] = False
     """Whether an e-mail address with an active registration is barred from applying again."""
-    hides_details: Annotated[bool, Setting(since=12)] = False
+    hides_details: Annotated[bool, Setting()] = False
     """Whether an `invited_only` event hides its venue, description and programme from the uninvited."""
-    transfers_in_time: Annotated[bool, Setting(since=12)] = False
+    transfers_in_time: Annotated[bool, Setting()] = False
     """Whether bank transfer is offered only while the money can still arrive in time."""
-    transfer_grace_days: Annotated[int, Setting(since=12, most=limits.PAYMENT_DAYS_MAX)] = 0
+    transfer_grace_days: Annotated[int, Setting(most=limits.PAYMENT_DAYS_MAX)] = 0
     """For how many days after its due date an unpaid bank transfer keeps its seats."""
-    prorated: Annotated[bool, Setting(since=12)] = False
+    prorated: Annotated[bool, Setting()] = False
     """Whether people who join late pay only for the remaining days."""
     quantity_discounts: AddedLater[tuple[QuantityDiscount, ...]] = ()
     hall: AddedLater[str | None] = None
     """The text of the event's seating plan (`seats/hall.py`)."""
-    choose_seats: Annotated[bool, Setting(since=12)] = field(default=False, name="choose_spots")
+    choose_seats: Annotated[bool, Setting()] = field(default=False, name="choose_spots")
     """Whether buyers may choose and change their seats."""
     postponed_ms: AddedLater[int | None] = None
     """When the event was postponed without a new date. The old times stay stored until it has one."""
-    separate_invoices: Annotated[bool, Setting(since=14)] = False
+    separate_invoices: Annotated[bool, Setting()] = False
     """Whether an addition to a paid invoice gets an invoice of its own."""
     refund_cutoffs: AddedLater[tuple[RefundCutoff, ...]] = ()
     """Set only by the rules."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Annotated, Final, Literal, TypeVar
 
+from veltrix.domain.limits import BASE_RULES
 from veltrix.domain.values import Field, fields_of, replace
 
 T = TypeVar("T")
@@ -16,8 +17,8 @@ T = TypeVar("T")
 _ADDED_LATER: Final = "added later"
 
 AddedLater = Annotated[T, _ADDED_LATER]
-"""The type of a field that was added after the first release. Its default is not written, so old events keep
-their bytes, and a replay compares equal."""
+"""The type of a field that stored events may lack. Its default is not written, so those events keep their
+bytes, and a replay compares equal."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,8 +28,8 @@ class Setting:
     `settings_of` takes `attribute` and `default` from the field.
     """
 
-    since: int
-    """The first version of the business rules that supports a value other than the default."""
+    since: int = BASE_RULES
+    """The first supported rules version that accepts a value other than the default."""
     least: Literal[0, 1] = 0
     most: int = 1
     added_later: bool = True

@@ -235,9 +235,7 @@ class Bookkeeper:
             if is_holders_price and position.ticket_number in ticket_numbers:
                 self.move(position, position._replace(order=order), amount_minor)
 
-    def hand_over(
-        self, to: str, prices_minor: Mapping[int, int], holder: Buyer, *, with_chargebacks: bool
-    ) -> Handover:
+    def hand_over(self, to: str, prices_minor: Mapping[int, int], holder: Buyer) -> Handover:
         """Begin a rebooking to another occurrence: remove and return the price charges and funds of some
         tickets.
 
@@ -267,8 +265,7 @@ class Bookkeeper:
             if position.ticket_number in handover_numbers and position.pot is Pot.PRICE
         ]
         parts = self.withdraw(sum(self.funds.values()), positions)  # empties these positions
-        if with_chargebacks:
-            parts += tuple(self._release_chargebacks(handover_numbers))
+        parts += tuple(self._release_chargebacks(handover_numbers))
         payment_ids = {part.payment for part in parts}
         return Handover(
             to,

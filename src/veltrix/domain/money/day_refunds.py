@@ -97,15 +97,12 @@ def less_refunded_days(event: Event, registration: Registration, ticket: Ticket)
     return replace(ticket, price_minor=_price_less_shares(ticket, priced_days, excluded_days))
 
 
-def record_refunded_days(
-    event: Event, before: Registration, after: Registration, *, without_notice: bool
-) -> None:
+def record_refunded_days(event: Event, before: Registration, after: Registration) -> None:
     """Mark the days that `less_refunded_days` took off a ticket as refunded, so that none is taken off twice.
 
     Ada had a Friday ticket when Sunday was cancelled, so nothing was refunded or marked (`before`). She
     changes to a weekend ticket, whose price already excludes Sunday (`after`). Without the mark, Sunday would
-    now look pending. `without_notice` also records that she got no mail about this reduction; it is False
-    only under older versions of the business rules.
+    now look pending. `deducted_days` records that she got no mail about this reduction.
     """
     day_keys = [
         day.key
@@ -114,11 +111,11 @@ def record_refunded_days(
     ]
     if not day_keys or after.payment is UNSET:
         return
-    already_refunded = after.payment.refunded_days or ()
-    after.payment = replace(after.payment, refunded_days=(*already_refunded, *day_keys))
-    if without_notice:
-        already_deducted = after.payment.deducted_days or ()
-        after.payment = replace(after.payment, deducted_days=(*already_deducted, *day_keys))
+    after.payment = replace(
+        after.payment,
+        refunded_days=(*(after.payment.refunded_days or ()), *day_keys),
+        deducted_days=(*(after.payment.deducted_days or ()), *day_keys),
+    )
 
 
 def pending_days(event: Event, registration: Registration) -> list[Day]:

@@ -16,11 +16,6 @@ from veltrix.domain.slots.timetable import event_slots, find_slot
 from veltrix.domain.values import replace
 
 
-def spec_for_refunds(spec: EventSpec, rules: int) -> EventSpec:
-    """Return the event as the refund terms of this rules version see it. Earlier versions ignore slots."""
-    return spec
-
-
 def slot_delay_ms(spec: EventSpec, ticket: Ticket) -> int:
     """Return how long after the event's start the ticket's slot begins; 0 without a slot."""
     slot = find_slot(spec, ticket.slot)

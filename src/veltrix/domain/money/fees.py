@@ -25,7 +25,6 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.allocation import bookkeeper_of, is_charged, is_undecided, retainable_minor, settle
 from veltrix.domain.money.bookkeeper import position_of
 from veltrix.domain.money.day_refunds import bought_days, price_excluding_days
-from veltrix.domain.money.entry_delays import spec_for_refunds
 from veltrix.domain.money.refunds import (
     cancellation_refund_percent,
     may_return,
@@ -53,9 +52,7 @@ from veltrix.domain.slots.schedule import (
 from veltrix.domain.values import replace
 
 
-def apply_return(
-    event: Event, before: Registration, after: Registration, verdict: ReturnVerdict, rules: int
-) -> set[int]:
+def apply_return(event: Event, before: Registration, after: Registration, verdict: ReturnVerdict) -> set[int]:
     """Cancel the verdict's items, and set their fees or promised refunds. The last item ends the order.
 
     Returns the numbers of the items to which the refund terms were applied.
@@ -70,7 +67,7 @@ def apply_return(
     # The terms apply neither to cancelled times nor to items that are left to the organizer (`unpromised`).
     numbers = _waive_fees_for_cancelled_times(event, before, after, numbers).difference(verdict.unpromised)
     if verdict.by is not ReturnedBy.ORGANIZER:
-        _charge_cancellation_fees(event, before, after, numbers, verdict.percents, rules)
+        _charge_cancellation_fees(event, before, after, numbers, verdict.percents)
     elif before.payment:
         _promise_refunds(after, numbers, verdict.percents)
     return numbers
@@ -97,7 +94,6 @@ def _charge_cancellation_fees(
     after: Registration,
     numbers: Set[int],
     percents: Mapping[int, int],
-    rules: int,
 ) -> None:
     """Charge the fees of the refund terms for tickets that their holder cancels. Without terms, the organizer
     decides later. The other tickets may lose a quantity discount."""
@@ -109,7 +105,8 @@ def _charge_cancellation_fees(
     # First find out how much would be refunded without fees. The fees can take at most that amount.
     set_fees(after, {ticket.number: 0 for ticket in cancelled})
     released_minor = _released_minor(event, after)
-    donations = [item for item in cancelled if bool(item.donation)]
+    # A donation's money pays no ticket's fee, and a ticket's money pays no donation.
+    donations = [item for item in cancelled if item.donation]
     tickets = [item for item in cancelled if item not in donations]
     paid_minor = sum(part.amount_minor for part in donated_funds(before) if part.ticket_number in numbers)
     donated_minor = min(released_minor, paid_minor) if donations else 0
@@ -142,7 +139,7 @@ def _promise_refunds(after: Registration, numbers: Set[int], percents: Mapping[i
 
 
 def charge_downgrade_fee(
-    event: Event, before: Registration, after: Registration, number: int, now_ms: int, rules: int
+    event: Event, before: Registration, after: Registration, number: int, now_ms: int
 ) -> None:
     """Apply the refund terms to the price difference when a holder changes to a cheaper ticket type.
 
@@ -151,17 +148,14 @@ def charge_downgrade_fee(
     old_ticket = next(ticket for ticket in before.items if ticket.number == number)
     new_ticket = next(ticket for ticket in after.items if ticket.number == number)
     difference_minor = old_ticket.price_minor - new_ticket.price_minor
-    is_exempt = bool(old_ticket.donation)
-    if difference_minor <= 0 or is_exempt or not is_confirmed_ticket(before, old_ticket):
+    if difference_minor <= 0 or old_ticket.donation or not is_confirmed_ticket(before, old_ticket):
         return
     percent: int | None = 0  # nothing is refunded unless the ticket may be returned
-    spec = spec_for_refunds(event.spec, rules)
+    spec = event.spec
     if may_return(spec, before, now_ms, old_ticket):
         percent = cancellation_refund_percent(spec, before, now_ms, old_ticket)
-    if percent:
-        decided_by_organizer = used_items(before) | donations_of_others(before)
-        if number in decided_by_organizer:
-            percent = None
+    if percent and number in used_items(before) | donations_of_others(before):
+        percent = None  # the organizer decides
     retained_minor = difference_minor - refund_minor(difference_minor, percent or 0, old_ticket.currency)
     retained_minor = min(retained_minor, _released_minor(event, after))
     if not retained_minor:
@@ -220,13 +214,13 @@ def retain_undecided(after: Registration) -> None:
     after.items = tuple(tickets)
 
 
-def retain_prices(event: Event, after: Registration, spared: Set[int], rules: int) -> None:
+def retain_prices(event: Event, after: Registration, spared: Set[int]) -> None:
     """Retain what was paid for the tickets of a cancelled event as fees, except for promised refunds."""
     paid_by_ticket = Counter[int]()
     for funds in after.account.funds if after.account else ():
         if funds.pot is Pot.PRICE:
             paid_by_ticket[funds.ticket_number] += funds.amount_minor
-    spec = spec_for_refunds(event.spec, rules)
+    spec = event.spec
     fees = {}
     for ticket in after.items:
         if paid_by_ticket[ticket.number] and is_charged(after, ticket) and ticket.number not in spared:
@@ -267,7 +261,7 @@ def refund_part(after: Registration, percent: int, spared: Set[int]) -> None:
     after.account = books.account()
 
 
-def refund_days_from(event: Event, after: Registration, key: str, spared: Set[int], rules: int) -> None:
+def refund_days_from(event: Event, after: Registration, key: str, spared: Set[int]) -> None:
     """Refund a cancelled event from the day `key` on, or more if the refund terms promise more.
 
     The price of the earlier days is retained. An add-on counts as unused only if its ticket covered no
@@ -292,10 +286,9 @@ def refund_days_from(event: Event, after: Registration, key: str, spared: Set[in
         if item.addon and (entry := slot_entry(spec, item)) and entry.day in refunded_keys
         if not is_attended(spec, after, item)
     }
-    terms = spec_for_refunds(spec, rules)
     for ticket in after.items:
         if ticket.price_minor and is_charged(after, ticket) and ticket.number not in spared:
-            percent = cancellation_refund_percent(terms, after, event.changed_ms, ticket) or 0
+            percent = cancellation_refund_percent(spec, after, event.changed_ms, ticket) or 0
             is_used = (
                 is_confirmed_ticket(after, ticket)
                 and (ticket.addon.ticket if ticket.addon else ticket.number) in used_numbers

@@ -148,7 +148,7 @@ def other_lines(invoice: Invoice, registration: Registration) -> tuple[InvoiceLi
     invoice.
     """
     own_numbers = {ticket.number for ticket in registration.items}
-    # Only lines of other registrations name an event. Older invoices name none, so numbers are compared too.
+    # Only lines of other registrations name an event, and not all of them do, so numbers are compared too.
     return tuple(line for line in invoice.lines if line.event or line.ticket_numbers[0] not in own_numbers)
 
 

@@ -111,7 +111,7 @@ class VatReconstruction:
         if not self._enters_history(after):
             return self.event.vat
         keeps_sold = self._is_only_for_later_sales(after, now_ms)
-        return history_after(self.event, after.spec, now_ms, keeps_sold=keeps_sold, keeps_splits=True)
+        return history_after(self.event, after.spec, now_ms, keeps_sold=keeps_sold)
 
     def _enters_history(self, after: Event) -> bool:
         """Whether the change belongs in the history, judging by the history that its fact shows."""

@@ -116,8 +116,8 @@ def orders_of_person(registration: Registration, person: str) -> Iterator[str]:
 def refund_recipient(registration: Registration, account: Account, payment: ReceivedPayment) -> str:
     """Return the id of the order whose buyer is told of a payment's refund and supplies the bank account.
 
-    This is normally the payer's order. Rules versions 10 and earlier did not record previous holders, so a
-    bank refund for an unknown payer goes to the current holder.
+    This is normally the payer's order. If the account does not list the payer among the previous holders, a
+    bank refund goes to the current holder.
     """
     is_known = payment.payer == account.order or any(buyer.order == payment.payer for buyer in account.buyers)
     if is_known or not (registration.payment and registration.payment.returns_by_transfer(payment.source)):

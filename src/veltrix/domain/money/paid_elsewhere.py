@@ -17,7 +17,6 @@ from msgspec import UNSET
 
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.money.day_refunds import bought_days
-from veltrix.domain.money.entry_delays import spec_for_refunds
 from veltrix.domain.money.refunds import bought_ms, cancellation_refund_percent, part_minor, refund_minor
 from veltrix.domain.orders.registration import ACTIVE, Arrangement, Registration, Ticket
 from veltrix.domain.values import replace
@@ -37,13 +36,11 @@ def mark_refunded_elsewhere(event: Event, after: Registration) -> None:
     )
 
 
-def retain_fees_elsewhere(
-    spec: EventSpec, after: Registration, numbers: Set[int], now_ms: int, rules: int
-) -> None:
+def retain_fees_elsewhere(spec: EventSpec, after: Registration, numbers: Set[int], now_ms: int) -> None:
     """Settle the fees for the tickets with these `numbers`, which their holder cancels. Modifies `after`."""
     tickets = list(after.items)
     for index, ticket in enumerate(tickets):
-        percent = cancellation_refund_percent(spec_for_refunds(spec, rules), after, now_ms, ticket)
+        percent = cancellation_refund_percent(spec, after, now_ms, ticket)
         if percent is not None and ticket.number in numbers and _was_paid(ticket):
             value_minor = ticket.covered_minor - _refunded_days_minor(spec, after, ticket)
             tickets[index] = _add_settled_amount(

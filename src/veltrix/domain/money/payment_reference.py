@@ -68,7 +68,7 @@ def payment_references(registration: Registration) -> list[str]:
 def payers_by_number(registration: Registration) -> dict[int, str]:
     """Map the number in each of the registration's references to the order id of the holder who saw it.
 
-    The id is "" if several people saw it, because older releases kept the reference when the holder changed.
+    The id is "" if several people saw it, because a transfer left no record in `former_holders`.
     """
     orders = _holder_orders(registration)
     buyers = () if registration.account is UNSET else registration.account.buyers

@@ -32,8 +32,6 @@ class AppliedCode(NamedTuple):
 
     code: AccessCode
     left: int | None
-    counts_donations: bool = False
-    """Whether unlocking a donation takes a use, as in earlier rules versions."""
 
 
 class TicketChoice(NamedTuple):
@@ -74,11 +72,6 @@ class Quote(NamedTuple):
     @property
     def total_minor(self) -> int:
         return sum(line.price_minor for line in self.lines if not line.waits)
-
-    @property
-    def requested_types(self) -> list[str]:
-        """The type key of each ticket, as a registration must request them."""
-        return [line.ticket_type.key for line in self.lines if line.ticket_type.addon_to is None]
 
 
 def quote(
@@ -273,7 +266,7 @@ def is_code_used_for(applied: AppliedCode, ticket_type: TicketType, addons: Iter
     """Whether a ticket of this type, with these add-ons, counts as a use of the code."""
     code = applied.code
     if _discount_excludes(code, ticket_type):
-        return code.locks and (applied.counts_donations or not ticket_type.is_donation)
+        return code.locks and not ticket_type.is_donation
     return any(code.applies_to((key,)) for key in (ticket_type.key, *addons))
 
 

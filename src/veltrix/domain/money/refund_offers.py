@@ -8,27 +8,26 @@ from veltrix.domain.events.times import known_or
 from veltrix.domain.values import replace
 
 
-def with_full_refund(spec: EventSpec, now_ms: int, *, follows_start: bool) -> EventSpec:
+def with_full_refund(spec: EventSpec, now_ms: int) -> EventSpec:
     """Offer a full refund for two weeks, or until the start. This never shortens an existing offer.
 
-    With `follows_start`, the offer is also shortened if the event later gets an earlier start (see
-    `with_offer_until_start`). Older rules versions pass False.
+    The offer ends sooner if the event later gets an earlier start (see `with_offer_until_start`).
     """
     until_ms = _capped_at_start_ms(spec, now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS)
     if until_ms <= now_ms:
         return spec
     previous = spec.full_refund or FullRefund(until_ms=0)
-    firm_until_ms = previous.earliest_end_ms if follows_start else None
-    return replace(spec, full_refund=FullRefund(max(until_ms, previous.until_ms), now_ms, firm_until_ms))
+    offer = FullRefund(max(until_ms, previous.until_ms), now_ms, previous.earliest_end_ms)
+    return replace(spec, full_refund=offer)
 
 
-def with_requested_offer(spec: EventSpec, now_ms: int, *, follows_start: bool) -> EventSpec:
+def with_requested_offer(spec: EventSpec, now_ms: int) -> EventSpec:
     """Return the settings with a full refund offer, for use in a command that changes the event.
 
     A new offer has a `before_ms` of 0. The rule replaces that with the command's log time, so that the offer
     covers all orders placed until the command is decided.
     """
-    offer = with_full_refund(spec, now_ms, follows_start=follows_start).full_refund
+    offer = with_full_refund(spec, now_ms).full_refund
     is_new = offer is not spec.full_refund
     if not offer or not is_new:
         return spec

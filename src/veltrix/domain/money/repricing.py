@@ -62,46 +62,31 @@ def reprice_ticket(
 
 
 def add_priced_ticket(
-    event: Event,
-    after: Registration,
-    ticket: Ticket,
-    ticket_type: TicketType,
-    now_ms: int,
-    *,
-    as_checkout: bool,
+    event: Event, after: Registration, ticket: Ticket, ticket_type: TicketType, now_ms: int
 ) -> None:
     """Add a priced ticket to an order; for a group ticket, add every member.
 
-    With `as_checkout`, the ticket is priced as in a new order: it is prorated as of now, and may earn the
-    order's other tickets a quantity discount. Older versions of the business rules do neither.
+    The ticket is priced as in a new order: it is prorated as of now, and may earn the order's other tickets a
+    quantity discount.
     """
     ticket.donation = ticket_type.is_donation or UNSET
     other_members = [
         replace(ticket, number=ticket.number + offset, price_minor=0, part_of=ticket.number)
         for offset in range(1, ticket_type.admits)
     ]
-    if as_checkout and event.spec.prorated:
+    if event.spec.prorated:
         ticket.list_minor, ticket.late_join = ticket_type.price_minor, _late_join(event.spec, now_ms)
     after.set_tickets(
         (*after.items, reprice_ticket(event, after, ticket, ticket_type, code=None), *other_members)
     )
-    if as_checkout:
-        share_quantity_discount(event, after)
+    share_quantity_discount(event, after)
 
 
-def added_ticket_minor(
-    event: Event, order: Registration, ticket_type: TicketType, now_ms: int, *, as_checkout: bool
-) -> int:
+def added_ticket_minor(event: Event, order: Registration, ticket_type: TicketType, now_ms: int) -> int:
     """Return what `add_priced_ticket` would add to the total; a quantity discount can make it negative."""
     preview = replace(order)
-    add_priced_ticket(
-        event,
-        preview,
-        Ticket(number=0, ticket_type="", price_minor=0, currency=""),
-        ticket_type,
-        now_ms,
-        as_checkout=as_checkout,
-    )
+    ticket = Ticket(number=0, ticket_type="", price_minor=0, currency="")
+    add_priced_ticket(event, preview, ticket, ticket_type, now_ms)
     return _prices_minor(preview) - _prices_minor(order)
 
 

@@ -3,8 +3,6 @@
 Business rules, pages, previews and the box office call `judge_return`, and `fees.apply_return` carries out
 its verdict. The module also defines which tickets count as used and which money is a donation, because
 refunds without a cancellation need the same answers.
-
-`rules` is a version of the business rules. `rules >= Fix.X.since` asks whether that version has correction X.
 """
 
 from __future__ import annotations
@@ -17,8 +15,6 @@ from msgspec import UNSET
 
 from veltrix.domain.accounts.account import Funds, Pot
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, FullRefund
-from veltrix.domain.limits import NEWEST_RULES
-from veltrix.domain.money.entry_delays import spec_for_refunds
 from veltrix.domain.money.refunds import cancellation_refund_percent, has_full_refund_offer, may_return
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Refusal
@@ -65,7 +61,6 @@ def judge_return(
     ticket: Ticket | None,
     now_ms: int,
     by: ReturnedBy = ReturnedBy.CONTACT,
-    rules: int = NEWEST_RULES,
     together: Sequence[Ticket] = (),
 ) -> ReturnVerdict:
     """Decide the return of `ticket` and the tickets in `together`, with their groups and add-ons.
@@ -77,23 +72,22 @@ def judge_return(
     ends_last_ticket = ticket is not None and all(other in items for other in order.tickets())
     if ends_last_ticket and order.status not in SEATED:
         items = order.active_tickets()  # a donation does not wait for seats or approval on its own
-    refusal = _refusal(spec, order, items, now_ms, by, rules)
+    refusal = _refusal(spec, order, items, now_ms, by)
     # After a transfer, nobody can return a private slot's whole group. That must not void a promised refund.
-    overrides_private_slot = any(item.is_transferred for item in order.tickets()) and has_full_refund_offer(
-        spec, order, now_ms
-    )
+    has_transfer = any(item.is_transferred for item in order.tickets())
+    overrides_private_slot = has_transfer and has_full_refund_offer(spec, order, now_ms)
     if by is ReturnedBy.CONTACT:
-        others = _transferred_items(order, items, rules, overrides_private_slot=overrides_private_slot)
-        others |= donations_of_others(order, rules)
+        others = _transferred_items(order, items, overrides_private_slot=overrides_private_slot)
+        others |= donations_of_others(order)
         items = [item for item in items if item.number not in others]
-        refusal = refusal or _holder_refusal(order, named_tickets, items, rules)
+        refusal = refusal or _holder_refusal(order, named_tickets, items)
     if by in (ReturnedBy.CONTACT, ReturnedBy.ATTENDEE) and not overrides_private_slot:
         detail = too_small_rest(spec, order, items)
         if detail:
             refusal = refusal or (Refusal.ORGANIZER_MUST_CHANGE, detail)
     percents: dict[int, int] = {}
     for item in items:
-        percent = cancellation_refund_percent(spec_for_refunds(spec, rules), order, now_ms, item)
+        percent = cancellation_refund_percent(spec, order, now_ms, item)
         if percent is not None:
             percents[item.number] = percent
     # A pass's holder can only withdraw from the contract, which charges the used visits.
@@ -105,7 +99,7 @@ def judge_return(
             refusal = refusal or (Refusal.ORGANIZER_MUST_CHANGE, "only the organizer takes back cards")
     unpromised: set[int] = set()
     for named in (ticket, *together):  # None stands for the whole order
-        unpromised |= _unpromised(spec, order, named, by, rules)
+        unpromised |= _unpromised(spec, order, named, by)
     unpromised &= {item.number for item in items}
     return ReturnVerdict(by, items, percents, unpromised, refusal)
 
@@ -117,13 +111,12 @@ def _with_groups_and_addons(order: Registration, tickets: Sequence[Ticket]) -> l
 
 
 def _refusal(
-    spec: EventSpec, order: Registration, items: Sequence[Ticket], now_ms: int, by: ReturnedBy, rules: int
+    spec: EventSpec, order: Registration, items: Sequence[Ticket], now_ms: int, by: ReturnedBy
 ) -> tuple[Refusal, str] | None:
     if by is ReturnedBy.ORGANIZER:
         return None
     has_deadline = by is not ReturnedBy.BOX_OFFICE and any(is_confirmed_ticket(order, item) for item in items)
-    terms = spec_for_refunds(spec, rules)
-    if has_deadline and not all(may_return(terms, order, now_ms, item) for item in items if item.has_place):
+    if has_deadline and not all(may_return(spec, order, now_ms, item) for item in items if item.has_place):
         return Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels tickets of this event"
     if any(item.checked_in_ms is not None for item in items):
         reason = Refusal.ALREADY_CHECKED_IN if by is ReturnedBy.BOX_OFFICE else Refusal.TICKET_CHECKED_IN
@@ -134,7 +127,7 @@ def _refusal(
 
 
 def _holder_refusal(
-    order: Registration, named_tickets: Sequence[Ticket], own_items: Sequence[Ticket], rules: int
+    order: Registration, named_tickets: Sequence[Ticket], own_items: Sequence[Ticket]
 ) -> tuple[Refusal, str] | None:
     """Refuse the contact's return if it names what belongs to others, or finds nothing else to end."""
     for named in named_tickets:
@@ -146,19 +139,17 @@ def _holder_refusal(
     return None
 
 
-def _unpromised(
-    spec: EventSpec, order: Registration, ticket: Ticket | None, by: ReturnedBy, rules: int
-) -> set[int]:
+def _unpromised(spec: EventSpec, order: Registration, ticket: Ticket | None, by: ReturnedBy) -> set[int]:
     """Return the numbers of the items that get no promised refund, such as tickets that were used.
 
     `ticket` is a ticket that is returned, or None if the whole order is returned.
     """
     if by is ReturnedBy.ORGANIZER:
-        numbers = used_items(order, rules)
+        numbers = used_items(order)
         # If the whole order is cancelled, the organizer also decides about its paid donations. An unpaid
         # donation simply ends, so that a late payment for it is refunded like that for a ticket.
         if ticket is None:
-            numbers |= {part.ticket_number for part in donated_funds(order, rules)}
+            numbers |= {part.ticket_number for part in donated_funds(order)}
         return numbers
     if not ticket:
         return set()
@@ -173,11 +164,10 @@ def is_confirmed_ticket(order: Registration, ticket: Ticket) -> bool:
     return order.status is RegistrationStatus.CONFIRMED and ticket.has_place and ticket.held_until_ms is None
 
 
-def used_items(order: Registration, rules: int = NEWEST_RULES) -> set[int]:
+def used_items(order: Registration) -> set[int]:
     """Return the numbers of the checked-in tickets with their groups and add-ons, even if cancelled."""
-    used = [ticket for ticket in order.items if ticket.checked_in_ms is not None]
-    used = [member for ticket in used for member in order.group_of(ticket)]
-    numbers = {ticket.number for ticket in used}
+    checked_in = [ticket for ticket in order.items if ticket.checked_in_ms is not None]
+    numbers = {member.number for ticket in checked_in for member in order.group_of(ticket)}
     return numbers | {item.number for item in order.items if item.addon and item.addon.ticket in numbers}
 
 
@@ -192,13 +182,13 @@ def full_refund_for(
         return None
     if ticket_number is None:
         numbers = {item.number for item in order.tickets()} or own_donations(order)
-        numbers -= _transferred_items(order, order.tickets(), NEWEST_RULES, overrides_private_slot=True)
+        numbers -= _transferred_items(order, order.tickets(), overrides_private_slot=True)
     else:
         numbers = {ticket_number} if len(order.group_of(order.item(ticket_number))) == 1 else set()
     return spec.full_refund if numbers - used_items(order) else None
 
 
-def spared_donations(order: Registration, rules: int = NEWEST_RULES) -> set[int]:
+def spared_donations(order: Registration) -> set[int]:
     """Return the numbers of the donations, which a refund of tickets leaves alone."""
     with_ended = bool(order.account and order.account.keeps_donations)
     return {item.number for item in order.donations(with_ended=with_ended)}
@@ -215,9 +205,9 @@ def kept_donations(event: Event, order: Registration) -> set[int]:
     return {part.ticket_number for part in donated_funds(order)}
 
 
-def donated_funds(order: Registration, rules: int = NEWEST_RULES) -> list[Funds]:
+def donated_funds(order: Registration) -> list[Funds]:
     """Return the money that pays for donations."""
-    numbers = spared_donations(order, rules)
+    numbers = spared_donations(order)
     funds = order.account.funds if order.account else ()
     return [part for part in funds if part.pot is Pot.PRICE and part.ticket_number in numbers]
 
@@ -226,12 +216,12 @@ def donated_minor(order: Registration) -> int:
     return sum(part.amount_minor for part in donated_funds(order))
 
 
-def donations_of_others(order: Registration, rules: int = NEWEST_RULES) -> set[int]:
+def donations_of_others(order: Registration) -> set[int]:
     """Return the numbers of the donations that a previous holder has paid."""
     if order.account is UNSET:
         return set()
     own_payments = {payment.id for payment in order.account.payments if payment.payer == order.account.order}
-    return {part.ticket_number for part in donated_funds(order, rules) if part.payment not in own_payments}
+    return {part.ticket_number for part in donated_funds(order) if part.payment not in own_payments}
 
 
 def own_donations(order: Registration) -> set[int]:
@@ -240,7 +230,7 @@ def own_donations(order: Registration) -> set[int]:
 
 
 def _transferred_items(
-    order: Registration, returned: Sequence[Ticket], rules: int, *, overrides_private_slot: bool
+    order: Registration, returned: Sequence[Ticket], *, overrides_private_slot: bool
 ) -> set[int]:
     """Return the numbers of the items that transfers have put out of the contact's reach.
 
@@ -250,9 +240,8 @@ def _transferred_items(
     for ticket in order.tickets_and_donations():
         if ticket.person is UNSET or not ticket.is_transferred:
             continue
-        ends_with_group = len(order.group_of(ticket)) > 1 and (
-            overrides_private_slot or not ticket.smallest_group
-        )
+        is_in_group = len(order.group_of(ticket)) > 1
+        ends_with_group = is_in_group and (overrides_private_slot or not ticket.smallest_group)
         if not ends_with_group:
             numbers.update(item.number for item in order.returned_with(ticket))
         elif ticket not in returned:

@@ -84,13 +84,11 @@ def corrected_types(event: Event, registration: Registration) -> set[str]:
     }
 
 
-def history_after(
-    event: Event, spec: EventSpec, now_ms: int, *, keeps_sold: bool, keeps_splits: bool
-) -> VatHistory:
+def history_after(event: Event, spec: EventSpec, now_ms: int, *, keeps_sold: bool) -> VatHistory:
     """Return the event's VAT history after a change to `spec`. A new price never changes earlier sales.
 
-    With `keeps_sold`, sold tickets keep their VAT; otherwise the new rates correct them. With `keeps_splits`
-    (`Fix.VAT_KEEPS_SPLIT`), a corrected sale keeps the split of its price among the rates.
+    With `keeps_sold`, sold tickets keep their VAT; otherwise the new rates correct them. A corrected sale
+    keeps the split of its price among the rates.
     """
     history = event.vat
     kept = {(version.key, rates_of(version)): version for version in history.kept}
@@ -108,8 +106,7 @@ def history_after(
         if keeps_sold:
             kept.setdefault((key, old_rates), old_type)
         else:
-            if keeps_splits:
-                history = _with_corrected_splits(history, old_type, new_type)
+            history = _with_corrected_splits(history, old_type, new_type)
             kept = {identity: version for identity, version in kept.items() if version.key != key}
             history = replace(history, corrected=tuple(sorted({*history.corrected, key})))
     return replace(history, kept=tuple(kept.values()))

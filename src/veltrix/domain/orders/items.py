@@ -106,7 +106,7 @@ class Ticket(Struct):
     renewed: tuple[int, ...] | UnsetType = UNSET
     """The holder versions that replaced only the ticket code, not the link."""
     paid_by: tuple[Money, ...] | UnsetType = UNSET
-    """The payment parts that paid for the ticket, oldest first, even if refunded (since rules 10)."""
+    """The payment parts that paid for the ticket, oldest first, even if refunded; see `Money`."""
     downgrade_fee_minor: int | UnsetType = UNSET
     """What is retained of the difference after a change to a cheaper ticket type."""
     downgrade_minor: int | UnsetType = UNSET
@@ -140,11 +140,11 @@ class Ticket(Struct):
     terms: GrantedTerms | UnsetType = UNSET
     """The ticket's own refund terms, in addition to those of its order."""
     smallest_group: int | UnsetType = UNSET
-    """The minimum group size of the ticket's private slot at the time of booking (since rules 15)."""
+    """The minimum group size of the ticket's private slot at the time of booking."""
     kept_days: tuple[str, ...] | UnsetType = UNSET
-    """The keys of the days that it still has, if the organizer ended it early (since rules 16)."""
+    """The keys of the days that it still has, if the organizer ended it early."""
     entry_delay: EntryDelay | UnsetType = UNSET
-    """Set for a ticket that got its entry slot under rules 16 or later."""
+    """How the ticket's entry slot shifts its refund deadlines. A stored ticket may lack this."""
     passed_with: int | UnsetType = UNSET
     """If several tickets were transferred to one new registration, the number of the first of them."""
 
@@ -212,7 +212,7 @@ class Ticket(Struct):
         Guests also have data of their own, but the contact registered them and may see their tickets.
         """
         # A guest has a `person` and is the first holder, unless a new code raised `holder` (`claimed`).
-        # A recipient has a higher `holder`, and before rules 4 no `person`.
+        # A recipient has a higher `holder`, and may lack a `person`.
         return (
             self.payload is not None and (self.person is UNSET or self.holder > 1) and self.claimed is UNSET
         )
@@ -294,7 +294,7 @@ class OrderItems:
     def rebooked_items(self) -> list[Ticket]:
         """Return the tickets and donations that a rebooking has moved.
 
-        If none is marked, as under rules before version 13, return all of them.
+        If none is marked, return all of them.
         """
         items = self.tickets_and_donations()
         return [item for item in items if item.rebooked] or items
@@ -389,3 +389,8 @@ class OrderItems:
             if item.has_place
             and (item.number == ticket if item.addon is UNSET else item.addon.ticket == ticket)
         ]
+
+
+def count_tickets(items: Iterable[Ticket]) -> int:
+    """Count the tickets among these tickets and donations."""
+    return sum(item.admits for item in items)

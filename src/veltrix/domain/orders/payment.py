@@ -1,7 +1,7 @@
 """The payment method, terms and state of an order. Its payments and refunds are in `accounts/account.py`.
 
-"Rules 6 to 10" are old versions of the business rules, whose stored data must stay readable. A hold reserves
-an order's seats until a deadline. The fields are serialized by name, so they cannot be renamed.
+A hold reserves an order's seats until a deadline. The fields are serialized by name, so they cannot be
+renamed.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ class PaymentState(StrEnum):
 
 
 class Money(Struct, frozen=True):
-    """A part of a payment, or a refund, as rules 6 to 10 stored it. `rules/bridge` converts it.
+    """A part of a payment, or a refund, in an order without an account. `domain/history` converts it.
 
     `of_giver` is true if a previous ticket holder paid the amount. For a refund, `taken` lists the parts of
     payments that were returned.
@@ -139,7 +139,7 @@ class OpenedPayment(Struct, frozen=True):
     closing_until_ms: int | UnsetType = UNSET
     """Set once the hold has expired: until when the seats stay reserved for the provider's final result."""
     of_giver: bool | UnsetType = UNSET
-    """Whether a previous holder started the payment. Rules 10 and earlier set this instead of `payer`."""
+    """Whether a previous holder started the payment. Only checkouts without a `payer` have this."""
     not_for: tuple[int, ...] | UnsetType = UNSET
     """The numbers of the tickets that were already transferred when the payment started."""
     payer: str | UnsetType = UNSET
@@ -156,7 +156,7 @@ class Payment(Struct, frozen=True):
     - In `test_mode`, no money moved, and the tickets cannot be checked in.
     - `bought_ms` is the log time of the purchase, if the ticket was transferred since.
     - `lead_ms` moves refund deadlines earlier, to count from a course's start or a former occurrence.
-    - `money` (payments) and `returned` (refunds) are written only by rules 6 to 10.
+    - `money` (payments) and `returned` (refunds) are never written, and only `domain/history` reads them.
     """
 
     method: PaymentMethod

@@ -4,8 +4,8 @@
 are not frozen, because that would make creating them three times slower, and every command creates some.
 Personal data is only in the encrypted `payload`.
 
-Fields that are `UNSET` by default were added after the first release. Unset ones are not written, so stored
-registrations keep their bytes. "Rules 10" is version 10 of the business rules.
+Stored registrations may lack the fields that are `UNSET` by default. Unset fields are not written, so those
+registrations keep their bytes.
 
 To add a `RegistrationStatus`, put it in the sets below that class and add the text
 `console/person_status/NAME`. The commit code of both databases restricts which statuses may change their
@@ -112,8 +112,8 @@ INVOICE_DATE_OFFSET: Final = 2**32
 Real ticket numbers are smaller, because ticket codes store them in four bytes.
 """
 
-LEGACY_INVOICE_DATE_OFFSET: Final = 1_000
-"""The offset before rules version 9. It overlaps with real ticket numbers of large events."""
+SHORT_INVOICE_DATE_OFFSET: Final = 1_000
+"""The offset that some stored invoices have instead. It overlaps with real ticket numbers of large events."""
 
 
 class InvoiceLine(Struct, frozen=True):
@@ -134,13 +134,13 @@ class InvoiceLine(Struct, frozen=True):
     """The line's date on an invoice for several occurrences of a series."""
     undecided: bool | UnsetType = UNSET
     event: str | UnsetType = UNSET
-    """The event id, on lines of other registrations (since rules 11)."""
+    """The event id, on lines of other registrations."""
     downgrade: bool | UnsetType = UNSET
-    """Whether the line is a fee for a change to a cheaper ticket (since rules 11)."""
+    """Whether the line is a fee for a change to a cheaper ticket."""
     slot_day: str | UnsetType = UNSET
-    """The date of an add-on's time slot (since rules 14)."""
+    """The date of an add-on's time slot."""
     undated: bool | UnsetType = UNSET
-    """Whether a postponement has abandoned the line's `day` (since rules 15)."""
+    """Whether a postponement has abandoned the line's `day`."""
 
 
 class Invoice(Struct, frozen=True):
@@ -153,7 +153,7 @@ class Invoice(Struct, frozen=True):
     - `payload` holds the seller, buyer and attendee names; if unset, the previous document's `payload`
       applies.
 
-    Rules 10 and earlier stored no `order`, and split an invoice when a ticket was transferred. `received`
+    A stored invoice without an `order` may have been split when a ticket was transferred. `received`
     marks the recipient's part, and `partly` a document that corrects only part of an invoice.
     """
 
@@ -185,7 +185,7 @@ class Invoice(Struct, frozen=True):
     undated: bool | UnsetType = UNSET
     """Whether the event was postponed, so that `starts` and `ends` are abandoned."""
     postponement_in_xml: bool | UnsetType = UNSET
-    """Whether the XML names the abandoned date, as the PDF does. Before rules 16, it has no date."""
+    """Whether the XML names the abandoned date, as the PDF does. Otherwise the XML has no date."""
 
     @property
     def is_test_mode(self) -> bool:
@@ -194,7 +194,7 @@ class Invoice(Struct, frozen=True):
 
     @property
     def full_prefix(self) -> str:
-        """The text before the invoice number, ending in `range`. Rules 10 stored the range in `prefix`."""
+        """The text before the invoice number, ending in `range`. A stored `prefix` may include the range."""
         return self.prefix if self.range is UNSET else self.prefix.removesuffix(self.range) + self.range
 
     @property
@@ -272,13 +272,13 @@ class Registration(OrderItems, Struct):
     visit: PassVisit | UnsetType = UNSET
     """Set if a pass paid for this registration."""
     corrected: tuple[int, ...] | UnsetType = UNSET
-    """The holder versions that only corrected the holder's address (since rules 9)."""
+    """The holder versions that only corrected the holder's address."""
     from_booking: str | UnsetType = UNSET
-    """The booking from which a transferred ticket came (since rules 9)."""
+    """The booking from which a transferred ticket came."""
     account: Account | UnsetType = UNSET
     """The account, to be read through `domain/statement.py`.
 
-    It is unset if the order is free or was last changed by rules 10 or earlier.
+    It is unset if the order is free. For a priced order without one, `history/accounts.py` derives it.
     """
     former_holders: tuple[FormerHolder, ...] | UnsetType = UNSET
     holder_skips: HolderSkips = UNSET
@@ -292,17 +292,17 @@ class Registration(OrderItems, Struct):
     donor_invitation: int | UnsetType = UNSET
     """The invitation of somebody who only donated. It is accepted if they add a ticket."""
     referral: str | UnsetType = UNSET
-    """The label of the link that brought the buyer. No rule reads it (since rules 16)."""
+    """The label of the link that brought the buyer. No rule reads it."""
     first_sold_ms: int | UnsetType = UNSET
-    """`sold_ms` of the registration from which the tickets were transferred or rebooked (since rules 16)."""
+    """`sold_ms` of the registration from which the tickets were transferred or rebooked."""
     memberships: dict[str, int] | UnsetType = UNSET
-    """Set if the contact proved their address as a member: `MemberProof.memberships` (since rules 16)."""
+    """Set if the contact proved their address as a member: `MemberProof.memberships`."""
 
     @property
     def sold_ms(self) -> int:
         """The date of sale in reports, which transfers and changes of date keep.
 
-        Before rules 16, only the transfer of a ticket with payment terms kept it.
+        Without `first_sold_ms`, only a transferred ticket with payment terms has the original date.
         """
         if self.first_sold_ms is not UNSET:
             return self.first_sold_ms

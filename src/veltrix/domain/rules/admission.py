@@ -27,7 +27,6 @@ from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.policies import Policy, SalesChannel, is_in_window
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.events import finished_refusal
-from veltrix.domain.state import Person
 from veltrix.domain.waitlist_promotion import could_ever_fit
 
 
@@ -102,8 +101,9 @@ def _ticket_type_code_refusal(context: Context, body: Register) -> StepResult | 
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
     if not code.ticket_types:
         # A donation uses only a code that names it, so drop the elements that are only donations.
-        types_per_ticket = [keys for keys in types_per_ticket if context.tickets_among(list(keys))]
-        locked_tickets = [keys for keys in locked_tickets if context.tickets_among(list(keys))]
+        are_donations = event.event.spec.are_donations
+        types_per_ticket = [keys for keys in types_per_ticket if not are_donations(keys)]
+        locked_tickets = [keys for keys in locked_tickets if not are_donations(keys)]
     if code.uses is None or not any(
         code.applies_to((key,)) for type_keys in types_per_ticket for key in type_keys
     ):
@@ -197,7 +197,7 @@ def party_refusal(context: Context, body: Register) -> StepResult | None:
     )
     if body.invitation is not UNSET:
         max_tickets = min(max_tickets, 1 + body.invitation.companions)
-    donations = len(body.ticket_types) - len(context.tickets_among(body.ticket_types))
+    donations = len(body.ticket_types) - len(spec.without_donations(body.ticket_types))
     max_items = min(max_tickets + donations, limits.TICKETS_PER_REGISTRATION_MAX)
     if not 1 <= len(body.ticket_types) <= max_items:
         return refused(
@@ -213,8 +213,7 @@ def ticket_type_refusal(context: Context, key: str, code: AccessCode | None) -> 
     ticket_type = context.event.spec.ticket_type(key)
     if ticket_type is None:
         return refused(Refusal.UNKNOWN_TICKET_TYPE, f"there is no category {key!r}")
-    has_ended = context.event.spec.has_ended(context.now_ms)
-    is_too_late = has_ended and context.enforces(Policy.PAST_PERIOD)
+    is_too_late = context.event.spec.has_ended(context.now_ms) and context.enforces(Policy.PAST_PERIOD)
     if is_too_late or not is_on_sale(context, ticket_type, context.channel):
         return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, f"category {key!r} is not on sale now")
     needs_code = key in context.event_state.locked and context.enforces(Policy.ACCESS_CODE)
@@ -227,7 +226,7 @@ def ticket_type_refusal(context: Context, key: str, code: AccessCode | None) -> 
 def is_on_sale(
     context: Context, ticket_type: TicketType, channel: SalesChannel = SalesChannel.CHECKOUT
 ) -> bool:
-    """Whether the channel sells the ticket type now, under the partition's rules version."""
+    """Whether the channel sells the ticket type now."""
     event, now_ms = context.event_state, context.now_ms
     is_over = event.lapses.offered_until_ms(ticket_type.key, channel) <= now_ms
     return not is_over and is_in_window(ticket_type, now_ms, channel)
@@ -249,8 +248,7 @@ def is_paid_to_organizer(context: Context, body: Register) -> bool:
 
 def prices_are_already_paid(context: Context, body: Register) -> bool:
     """Whether `Register.prices` holds amounts already paid, rather than prices that a buyer chose."""
-    is_paid_elsewhere = body.arrangement is Arrangement.PAID_ELSEWHERE
-    return is_paid_elsewhere or is_paid_to_organizer(context, body)
+    return body.arrangement is Arrangement.PAID_ELSEWHERE or is_paid_to_organizer(context, body)
 
 
 def price_refusal(context: Context, body: Register) -> StepResult | None:
@@ -335,8 +333,8 @@ def person_limit_refusal(
     spec = context.event.spec
     if not (tickets and spec.has_per_person_limit and context.enforces(Policy.TICKET_LIMITS)):
         return None
-    holdings = _holdings(context, person)
-    replaced_parties = [party for order in replaced if (party := context.tickets_of(order))]
+    holdings = context.event_state.person(person)
+    replaced_parties = [party for order in replaced if (party := order.tickets())]
     if spec.one_per_email and holdings.registrations > len(replaced_parties):
         return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has a registration")
     owned_tickets = holdings.ticket_count - sum(map(len, replaced_parties))
@@ -348,21 +346,9 @@ def person_limit_refusal(
 
 def second_application_refusal(context: Context, person: str) -> StepResult | None:
     spec = context.event.spec
-    if spec.one_application and spec.takes_applications and _holdings(context, person).registrations:
+    if spec.one_application and spec.takes_applications and context.event_state.person(person).registrations:
         return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has applied or registered")
     return None
-
-
-def _holdings(context: Context, person: str) -> Person:
-    """The person's orders and tickets that count towards limits."""
-    holdings = context.event_state.person(person)
-    return holdings
-
-
-def _unpaid_ticket_count(context: Context, mailbox_or_network: str) -> int:
-    event = context.event_state
-    donations = 0
-    return event.unpaid[mailbox_or_network] + donations
 
 
 def mailbox_refusal(context: Context, mailbox: str, added_tickets: int) -> StepResult | None:
@@ -372,7 +358,7 @@ def mailbox_refusal(context: Context, mailbox: str, added_tickets: int) -> StepR
     paid.
     """
     spec = context.event.spec
-    unpaid = _unpaid_ticket_count(context, mailbox)
+    unpaid = context.event_state.unpaid[mailbox]
     if spec.unpaid_limit is None or added_tickets <= 0:
         return None
     allowance = mailbox_allowance(spec, spec.unpaid_limit)
@@ -399,7 +385,7 @@ def network_refusal(
     briefly.
     """
     spec = context.event.spec
-    unpaid = _unpaid_ticket_count(context, origin.network)
+    unpaid = context.event_state.unpaid[origin.network]
     if (
         spec.unpaid_limit is None
         or origin.verified
@@ -418,7 +404,7 @@ def exceeds_network_share(context: Context, origin: Origin, added_tickets: int) 
     Such an order may become provisional. A network's first unpaid order never exceeds the share.
     """
     spec = context.event.spec
-    unpaid = _unpaid_ticket_count(context, origin.network)
+    unpaid = context.event_state.unpaid[origin.network]
     if spec.unpaid_limit is None or origin.verified or added_tickets <= 0 or not unpaid:
         return False
     return unpaid + added_tickets > network_share(spec, spec.unpaid_limit)

@@ -82,19 +82,13 @@ def is_invoiced(registration: Registration, order: str) -> bool:
 
 
 def charged_to(
-    order: str,
-    event: Event,
-    registration: Registration,
-    language: str,
-    *,
-    as_sample: bool = False,
-    names_slots: bool = False,
+    order: str, event: Event, registration: Registration, language: str, *, as_sample: bool = False
 ) -> InvoiceCharges:
     """Return the invoice lines of an order in one registration, and how much of them is paid.
 
     For example, three €20 tickets of which one was cancelled for a €5 fee give the lines "2 at €20" and "1 at
     €5, retained". The holder's free tickets are listed too. Charges paid with test money appear only if
-    `as_sample` is true. `names_slots` stands for `Fix.INVOICES_NAME_SLOTS`, and affects no amount.
+    `as_sample` is true.
     """
     account = _settled_account(event, registration)
     is_event_cancelled = event.status is EventStatus.CANCELLED
@@ -105,7 +99,7 @@ def charged_to(
     donations: set[int] = set()
     if account.keeps_donations:
         donations = {item.number for item in registration.donations(with_ended=True)}
-    slot_keys = {ticket.number: ticket.slot for ticket in registration.items} if names_slots else {}
+    slot_keys = {ticket.number: ticket.slot for ticket in registration.items}
     downgraded_numbers = {
         ticket.number
         for ticket in registration.items

@@ -26,7 +26,6 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.course_fees import with_fee
-from veltrix.domain.money.entry_delays import spec_for_refunds
 from veltrix.domain.money.fees import (
     apply_return,
 )
@@ -96,7 +95,8 @@ def cancel(context: Context, body: Cancel) -> StepResult:
     may_cancel_several = body.ticket_number is None or body.together
     if may_cancel_several and not ends_order:
         further_numbers = _further_numbers(verdict, fact)
-        _share_one_mail(context, fact, verdict.items[0].number, further_numbers)
+        if further_numbers:  # the items cause one mail instead of one each
+            fact.together = (verdict.items[0].number, *further_numbers)
         # The next step of this decision, once `fact` is applied, repeats it for each further item.
         result.then = partial(announce_further_items, context, fact, further_numbers)
     return result
@@ -110,12 +110,6 @@ def _further_numbers(verdict: ReturnVerdict, fact: Fact) -> list[int]:
     return [number for number in leading_numbers(verdict.items) if number != fact.ticket_number]
 
 
-def _share_one_mail(context: Context, fact: Fact, first_number: int, further_numbers: list[int]) -> None:
-    """List all cancelled items in the fact, so that they cause one mail instead of one each."""
-    if further_numbers:
-        fact.together = (first_number, *further_numbers)
-
-
 def _reason(
     context: Context, registration: Registration, body: Cancel, verdict: ReturnVerdict, *, ends_order: bool
 ) -> str | None:
@@ -126,7 +120,7 @@ def _reason(
         return APPLICATION_WITHDRAWN
     if body.suspicious:
         return SUSPICIOUS
-    called_off = called_off_reason(context.event.spec, registration, _numbers_for_reason(context, verdict))
+    called_off = called_off_reason(context.event.spec, registration, _numbers_for_reason(verdict))
     if called_off:
         return called_off
     if body.moved:
@@ -134,7 +128,7 @@ def _reason(
     return INVITATION_DECLINED if body.declines else None
 
 
-def _numbers_for_reason(context: Context, verdict: ReturnVerdict) -> set[int]:
+def _numbers_for_reason(verdict: ReturnVerdict) -> set[int]:
     """Return the items whose days or slots must all be called off for that to be the reason.
 
     A donation has neither a day nor a slot, so it counts only if nothing else is cancelled.
@@ -172,23 +166,18 @@ def _verdict(context: Context, registration: Registration, body: Cancel) -> Retu
     else:
         by = ReturnedBy.BOX_OFFICE if body.returned else ReturnedBy.ORGANIZER
     first_ticket = tickets[0] if tickets else None
-    rules_version = context.state.rules_version
-    verdict = judge_return(
-        context.event.spec, registration, first_ticket, context.now_ms, by, rules_version, tickets[1:]
-    )
+    verdict = judge_return(context.event.spec, registration, first_ticket, context.now_ms, by, tickets[1:])
     return refused(*verdict.refusal) if verdict.refusal else verdict
 
 
 def _carry_out(context: Context, before: Registration, after: Registration, verdict: ReturnVerdict) -> None:
     """Apply the verdict to `after`, also to what was paid outside Veltrix or with a pass."""
-    now_ms, rules = context.now_ms, context.state.rules_version
-    numbers = apply_return(context.event, before, after, verdict, context.state.rules_version)
+    spec, now_ms = context.event.spec, context.now_ms
+    numbers = apply_return(context.event, before, after, verdict)
     if verdict.by is ReturnedBy.ORGANIZER or before.status is not RegistrationStatus.CONFIRMED:
         return
-    retain_fees_elsewhere(context.event.spec, after, numbers, now_ms, rules)
-    if before.visit is not UNSET and is_late_cancellation(
-        spec_for_refunds(context.event.spec, rules), before, now_ms
-    ):
+    retain_fees_elsewhere(spec, after, numbers, now_ms)
+    if before.visit is not UNSET and is_late_cancellation(spec, before, now_ms):
         after.visit = replace(before.visit, spent=True)
 
 

@@ -1,9 +1,7 @@
 """Rules for changing an active registration: a ticket's type or time slot, added tickets, and form answers.
 
 Each rule checks a command (`body`), builds the registration's next version (`after`), and returns a
-`StepResult` that accepts or refuses the command. Helpers return a `StepResult` only to refuse it. Old
-commands must replay unchanged, so `context.has(Fix.X)` asks whether the rules version in force includes a
-later correction.
+`StepResult` that accepts or refuses the command. Helpers return a `StepResult` only to refuse it.
 """
 
 from __future__ import annotations
@@ -34,6 +32,7 @@ from veltrix.domain.money.repricing import (
 from veltrix.domain.money.unpaid import unpaid_items
 from veltrix.domain.money.vat import charged_rates, type_as_sold
 from veltrix.domain.orders.groups import item_count
+from veltrix.domain.orders.items import count_tickets
 from veltrix.domain.orders.registration import SEATED, UNDECIDED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.passes import pass_terms_of
@@ -101,26 +100,21 @@ def move(context: Context, body: Move) -> StepResult:
         if context.by_registrant:
             # A downgrade counts as a partial return, which may cost a quantity discount and a fee.
             fee_basis = reprice_after_change(context.event, registration, after, old_ticket, new_ticket)
-            rules_version = context.state.rules_version
-            charge_downgrade_fee(
-                context.event, fee_basis, after, body.ticket_number, context.now_ms, rules_version
-            )
+            charge_downgrade_fee(context.event, fee_basis, after, body.ticket_number, context.now_ms)
             if new_ticket.price_minor > old_ticket.price_minor:
                 reprice_after_upgrade(context.event, registration, after, body.ticket_number)
         share_quantity_discount(context.event, after)
     # The new price may already exclude cancelled days of the event, which must not be refunded again.
-    record_refunded_days(context.event, registration, after, without_notice=True)
+    record_refunded_days(context.event, registration, after)
     settle(context.event, after)  # reallocate the payments to the new prices
     # A move from a free to a priced type adds unpaid tickets, which are limited for each mailbox and IP
     # network (the `origin`). Without an origin, none of the tickets were counted before.
     if not _is_exempt_from_unpaid_limit(registration):
         after.origin = registration.origin or body.origin
     if context.by_registrant and after.origin is not UNSET:
-        unpaid_before = (
-            0 if registration.origin is UNSET else context.count_tickets(unpaid_items(registration))
-        )
+        unpaid_before = 0 if registration.origin is UNSET else count_tickets(unpaid_items(registration))
         origin = after.origin
-        added_unpaid = context.count_tickets(unpaid_items(after)) - unpaid_before
+        added_unpaid = count_tickets(unpaid_items(after)) - unpaid_before
         refusal = mailbox_refusal(context, origin.mailbox, added_unpaid)
         refusal = refusal or network_refusal(context, origin, added_unpaid)
         if refusal:
@@ -384,10 +378,10 @@ def add_ticket(context: Context, body: AddTicket) -> StepResult:
         if is_invitation_used(event.code_uses, after.donor_invitation):
             return refused(Refusal.PARTY_TOO_LARGE, "the invitation has another registration")
         after.invitation, after.donor_invitation = after.donor_invitation, UNSET
-    add_priced_ticket(event.event, after, ticket, ticket_type, context.now_ms, as_checkout=True)
+    add_priced_ticket(event.event, after, ticket, ticket_type, context.now_ms)
     if refusal := _private_slot_refusal(context, registration, after):
         return refusal
-    record_refunded_days(event.event, registration, after, without_notice=True)
+    record_refunded_days(event.event, registration, after)
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=TICKET_ADDED)
     if after.total_minor() >= registration.total_minor():
         return accepted(fact)
@@ -416,12 +410,12 @@ def _companion_refusal(context: Context, registration: Registration, body: AddTi
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer adds tickets")
     if refusal := closed_refusal(context) or ticket_type_refusal(context, body.ticket_type, None):
         return refusal
-    counts_as_ticket = bool(context.tickets_among([body.ticket_type]))  # a donation may not count
-    added = item_count(context.event.spec, body.ticket_type) if counts_as_ticket else 0
-    if context.count_tickets(_party(registration)) + added > 1 + allowance.companions:
+    spec = context.event.spec
+    added = 0 if spec.are_donations([body.ticket_type]) else item_count(spec, body.ticket_type)
+    if count_tickets(_party(registration)) + added > 1 + allowance.companions:
         return refused(Refusal.PARTY_TOO_LARGE, f"the invitation allows {allowance.companions} companions")
     return unproven_refusal(context, [body.ticket_type]) or person_limit_refusal(
-        context, allowance.person, len(context.tickets_of(registration)) + added, [registration]
+        context, allowance.person, len(registration.tickets()) + added, [registration]
     )
 
 

@@ -15,9 +15,9 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import Registration, RegistrationStatus, Ticket, Visits
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
-from veltrix.domain.rules.events import spec_covering_slots
 from veltrix.domain.rules.lookup import next_version, tickets_with
 from veltrix.domain.slots.schedule import allowed_check_ins, ticket_schedule
+from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.domain.values import replace
 
 
@@ -43,7 +43,7 @@ def check_in(context: Context, body: CheckIn) -> StepResult:
         return _record_scan(context, fact_kind, registration, ticket, body)
     spec = context.event.spec
     # Extend the event to the end of its last time slot before looking up the current day.
-    spec = spec_covering_slots(context, spec) if spec.days else spec
+    spec = extended_to_last_slot(spec) if spec.days else spec
     day = spec.current_day(at_ms) if body.list_key is UNSET else None
     if day is not None:
         body = replace(body, list_key=day.key)

@@ -57,6 +57,7 @@ def open_payment(context: Context, body: OpenPayment) -> StepResult:
     due_minor = account_of(context.event.spec, registration).due_minor()
     if due_minor <= 0:
         return refused(Refusal.PAYMENT_REFUSED, "nothing is owed")
+    # A holder who owes nothing may choose to pay for a previous holder.
     due_minor = due_minor - registration.others_debt_minor() or due_minor
     if registration.hold_deadline_ms is not None and registration.hold_deadline_ms <= context.now_ms:
         return refused(Refusal.NOT_HELD, "the time to pay is over")

@@ -5,7 +5,7 @@ A rule is a pure function that accepts a command with facts or refuses it.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from msgspec import UNSET, UnsetType
@@ -13,7 +13,7 @@ from msgspec import UNSET, UnsetType
 from veltrix.domain.commands import Actor, Envelope, Register
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import Fact, FactKind
-from veltrix.domain.orders.registration import Registration, Ticket
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.overtaking import has_draw_priority
 from veltrix.domain.policies import OVERRIDES, Policy, SalesChannel
@@ -45,18 +45,6 @@ class Context:
     def has(self, fix: Fix) -> bool:
         """Return whether the active rules version includes this change of behaviour."""
         return self.state.rules_version >= fix.since
-
-    def tickets_among(self, type_keys: Sequence[str]) -> Sequence[str]:
-        """Return the requested type keys that count as tickets."""
-        return self.event.spec.without_donations(type_keys)
-
-    def count_tickets(self, items: Sequence[Ticket]) -> int:
-        """Count the tickets among these tickets and donations."""
-        return sum(item.admits for item in items)
-
-    def tickets_of(self, order: Registration) -> list[Ticket]:
-        """Return the order's active items that count as tickets."""
-        return order.tickets()
 
     @property
     def channel(self) -> SalesChannel:
@@ -94,7 +82,7 @@ class Context:
 
     def must_queue(self, need: PoolDemand, free: Mapping[str, int] | None = None) -> bool:
         """Whether somebody on the waitlist comes before a newcomer who needs these seats."""
-        return must_queue(self.event_state, need, free, ignores_pause=False)
+        return must_queue(self.event_state, need, free)
 
     def can_seat(self, need: PoolDemand, *, skips_queue: bool = False) -> bool:
         """Whether a newcomer gets these seats now: they are free, and nobody on the waitlist comes first."""

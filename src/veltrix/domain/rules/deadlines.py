@@ -94,8 +94,7 @@ def _usable_until_ms(event: EventState, registration: Registration, tickets: lis
 def grant_grace(context: Context, after: Registration) -> bool:
     """Start the grace period of holds whose bank transfer is late, and return whether the deadline moved.
 
-    The missed deadline is stored as `missed_ms`, which prevents a second grace period. The `Fix` checks keep
-    the results of commands that were logged under older rules.
+    The missed deadline is stored as `missed_ms`, which prevents a second grace period.
     """
     spec = context.event.spec
     payment = after.payment
@@ -103,9 +102,9 @@ def grant_grace(context: Context, after: Registration) -> bool:
     if not (spec.transfer_grace_days and due_ms and payment and payment.method is PaymentMethod.TRANSFER):
         return False
     until_ms = grace_end_ms(spec, due_ms)
-    # Newer rules end the grace period early if the tickets can no longer be used.
+    # The grace period ends early if the tickets can no longer be used.
     if after.status is RegistrationStatus.HELD:
-        due_tickets = context.tickets_of(after) or after.donations()
+        due_tickets = after.tickets() or after.donations()
     else:
         due_tickets = [ticket for ticket in after.items if ticket.held_until_ms == due_ms]
     until_ms = min(until_ms, _usable_until_ms(context.event_state, after, due_tickets))

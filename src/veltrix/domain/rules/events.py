@@ -1,8 +1,7 @@
 """Rules for an event's life cycle: create, change, open, close, cancel, end, delete, remind, and edit days.
 
 Each rule refuses its command (`body`) or returns facts with the event's next version. `spec` is the event's
-settings. `context.has(Fix.…)` tells whether a later correction of the rules applies to the command, so that
-old command logs replay unchanged.
+settings.
 """
 
 from __future__ import annotations
@@ -84,13 +83,13 @@ def create_event(context: Context, body: CreateEvent) -> StepResult:
     slug_owner = context.state.slugs.get((context.envelope.organizer, body.spec.slug))
     if slug_owner is not None:
         return refused(Refusal.SLUG_TAKEN, f"slug {body.spec.slug!r} is event {slug_owner}")
-    if faults := check_spec(body.spec, _max_pools_per_ticket_type(context)):
+    if faults := check_spec(body.spec):
         # `recorded` formats a validation error as the text that is stored with the refusal.
         return refused(Refusal.INVALID_CHANGE, recorded(faults[0]))
     event = Event(
         id=entity_id(EVENT, context.now_ms, context.state.partition, context.envelope.id),
         organizer=context.envelope.organizer,
-        spec=_with_draw_protocol(context, spec_covering_slots(context, body.spec), before=None),
+        spec=_with_draw_protocol(extended_to_last_slot(body.spec), before=None),
         hash_key=body.hash_key,
         created_ms=context.now_ms,
         changed_ms=context.now_ms,
@@ -116,7 +115,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
     if spec.full_refund is not None and not spec.full_refund.before_ms:
         # A new offer of full refunds has no cutoff yet. It covers everybody who has registered by now.
         spec = replace(spec, full_refund=replace(spec.full_refund, before_ms=context.now_ms))
-    spec = _with_day_limits(context, _with_draw_protocol(context, spec, event.spec.draw))
+    spec = _with_day_limits(context, _with_draw_protocol(spec, event.spec.draw))
     spec = _with_withdrawals(context, spec)
     changed_fields = _changed_fields(event.spec, spec)
     revives_ended_event = body.rescheduling and (_has_just_ended(context) or _is_ended_pass_sale(context))
@@ -140,13 +139,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         if not changed_fields and after.changes == event.changes:
             return accepted()
         if body.keep_sold_vat or event.status is not EventStatus.DRAFT:
-            vat = history_after(
-                event,
-                spec,
-                context.now_ms,
-                keeps_sold=bool(body.keep_sold_vat),
-                keeps_splits=True,
-            )
+            vat = history_after(event, spec, context.now_ms, keeps_sold=bool(body.keep_sold_vat))
             if len(vat.kept) > limits.KEPT_VAT_VERSIONS_MAX:
                 return refused(Refusal.INVALID_CHANGE, "keep_sold_vat: too many earlier rates are kept")
             after = replace(after, vat=vat)
@@ -185,7 +178,7 @@ def _has_only_automatic_change(event: Event, version: int) -> bool:
 def _has_just_ended(context: Context) -> bool:
     """Whether the event ended so recently that it can still be rescheduled or cancelled.
 
-    Newer rules allow the longer period for unattended events. The API checks that nobody was checked in,
+    The rules allow the longer period of unattended events. The API checks that nobody was checked in,
     because the rules do not load all orders.
     """
     return has_just_ended(context.event, context.now_ms, is_unattended=True)
@@ -204,8 +197,8 @@ def _rescheduled(context: Context, event: Event, options: Rescheduling) -> Event
     old_spec, now_ms = context.event.spec, context.now_ms
     # Check-ins before `revalidated_ms` are void. Adding 1 includes those of the current millisecond.
     revalidated_ms = now_ms + 1 if options.revalidates else event.moves.revalidated_ms
-    history = replace(event.moves, rescheduled_ms=now_ms, revalidated_ms=revalidated_ms)
-    history = replace(history, shift_minutes=total_shift_minutes(context.event, event.spec))
+    shift = total_shift_minutes(context.event, event.spec)
+    history = replace(event.moves, rescheduled_ms=now_ms, revalidated_ms=revalidated_ms, shift_minutes=shift)
     if event.spec.postponed_ms:
         event = replace(event, status=EventStatus.CLOSED)
     elif event.status is EventStatus.ENDED or old_spec.postponed_ms:
@@ -213,11 +206,6 @@ def _rescheduled(context: Context, event: Event, options: Rescheduling) -> Event
     if event.changes and event.changes[-1].version == event.version:  # this change is announced
         event = replace(event, reminded_ms=now_ms)
     return replace(event, moves=history)
-
-
-def spec_covering_slots(context: Context, spec: EventSpec) -> EventSpec:
-    """Return the specification extended to the end of its last slot, if the rules version does that."""
-    return extended_to_last_slot(spec)
 
 
 def _with_withdrawals(context: Context, spec: EventSpec) -> EventSpec:
@@ -244,7 +232,7 @@ def _is_withdrawn(context: Context, ticket_type: TicketType) -> bool:
     )
 
 
-def _with_draw_protocol(context: Context, spec: EventSpec, before: Draw | None) -> EventSpec:
+def _with_draw_protocol(spec: EventSpec, before: Draw | None) -> EventSpec:
     """Set what the draw publishes as proof. An existing draw (`before`) keeps its options."""
     if spec.draw is None:
         return spec
@@ -274,7 +262,7 @@ def _with_announced_spec(
 ) -> Event:
     """Return the event's next version with `spec`, recording changes of time or venue for attendees.
 
-    Newer rules then stretch the event over its time slots. For example, a new slot until 19:00 moves an end
+    The event is then stretched over its time slots. For example, a new slot until 19:00 moves an end
     of 18:00 to 19:00. The announcements are computed first, so that this extension is not announced.
     """
     announcements = announced_changes(
@@ -286,14 +274,12 @@ def _with_announced_spec(
         has_registrations=has_registrations(context),
     )
     event = context.event
-    history = event.moves
-    history = replace(history, previous=previous_times(event, spec))
+    previous = previous_times(event, spec)
     spec, unextended = _fitted_to_slots(context, spec)
-    history = replace(history, unextended=unextended)
+    history = replace(event.moves, previous=previous, unextended=unextended)
     announcements = event.changes if spec == event.spec and note is UNSET else announcements
     if has_registrations(context):
-        postponed_ms = event.spec.postponed_ms
-        spec = with_refund_cutoff(event.spec, spec, context.now_ms, postponed_ms or context.now_ms)
+        spec = with_refund_cutoff(event.spec, spec, context.now_ms, event.spec.postponed_ms or context.now_ms)
     spec = with_offer_until_start(spec)
     return next_event_version(context, spec=spec, changes=announcements, moves=history)
 
@@ -306,8 +292,7 @@ def _fitted_to_slots(context: Context, spec: EventSpec) -> tuple[EventSpec, tupl
     """
     event = context.event
     chosen = chosen_periods(event, spec)
-    spec = with_earlier_start(event.spec, spec)
-    spec = extended_to_last_slot(spec)
+    spec = extended_to_last_slot(with_earlier_start(event.spec, spec))
     # Shortening a running event could end it at once.
     if chosen != periods_of(spec) and not spec.has_begun(context.now_ms):
         shorter = shortened_to_slots(spec, chosen)
@@ -323,7 +308,6 @@ def change_faults(context: Context, spec: EventSpec, *, may_add_pools: bool) -> 
         event.spec,
         spec,
         published=event.status is not EventStatus.DRAFT,
-        max_pools=_max_pools_per_ticket_type(context),
         unordered=newly_limited_types(event, spec) if may_add_pools else (),
     )
     taken_by_pool = {key: pool.taken for key, pool in context.event_state.pools.items()}
@@ -335,10 +319,6 @@ def change_faults(context: Context, spec: EventSpec, *, may_add_pools: bool) -> 
     if has_registrations(context):
         return faults + check_sold_days(event.spec, spec)
     return faults
-
-
-def _max_pools_per_ticket_type(context: Context) -> int:
-    return limits.POOLS_PER_TICKET_TYPE_MAX
 
 
 def open_event(context: Context, body: OpenEvent) -> StepResult:
@@ -357,8 +337,7 @@ def cancel_event(context: Context, body: CancelEvent) -> StepResult:
     """Cancel the event with a single fact. The notices to all attendees follow from it."""
     if context.event.status is EventStatus.CANCELLED:
         return _restore_postponement(context, body.postponed_ms) if body.postponed_ms else accepted()
-    may_cancel_ended = _has_just_ended(context)
-    if not may_cancel_ended and (refusal := finished_refusal(context.event)):
+    if not _has_just_ended(context) and (refusal := finished_refusal(context.event)):
         return refusal
     spec = replace(context.event.spec, postponed_ms=None)
     if postponed_ms := context.event.spec.postponed_ms:
@@ -368,7 +347,7 @@ def cancel_event(context: Context, body: CancelEvent) -> StepResult:
 
 
 def _restore_postponement(context: Context, postponed_ms: int) -> StepResult:
-    """Record that a cancelled event had been postponed, which older rules did not store.
+    """Record that a cancelled event had been postponed, if its cancellation did not store that.
 
     `changed_ms` is the time of the cancellation. If a course was under way, the days that were over at the
     postponement count as having taken place.
@@ -386,7 +365,7 @@ def _restore_postponement(context: Context, postponed_ms: int) -> StepResult:
 def end_event(context: Context, body: EndEvent) -> StepResult:
     """Mark the event as ended once its end time has passed.
 
-    Older rules allowed time slots after the end; such an event is extended to its last slot instead.
+    A stored event with time slots after its end is extended to its last slot instead.
     """
     event = context.event
     if event.status is EventStatus.ENDED:
@@ -398,7 +377,7 @@ def end_event(context: Context, body: EndEvent) -> StepResult:
     if not event.spec.has_ended(context.now_ms):
         detail = f"the event ends at {event.spec.ends_local} {event.spec.time_zone}"
         return refused(Refusal.NOT_ENDED_YET, detail)
-    if context.now_ms < (spec := spec_covering_slots(context, event.spec)).planned_end_ms():
+    if context.now_ms < (spec := extended_to_last_slot(event.spec)).planned_end_ms():
         changed = f"{_changed_fields(event.spec, spec)},{SILENT_CHANGE}"
         moves = replace(event.moves, extended_from_ms=event.spec.planned_end_ms())
         after = next_event_version(context, spec=spec, moves=moves)
@@ -459,7 +438,7 @@ def cancel_day(context: Context, body: CancelDay) -> StepResult:
 
 def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> StepResult:
     event = context.event
-    spec = with_changed_day(event.spec, body, context.now_ms, follows_slots=True)
+    spec = with_changed_day(event.spec, body, context.now_ms)
     if spec == event.spec:
         return accepted()
     if refusal := finished_refusal(event):
@@ -473,7 +452,7 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
         and spec.planned_start_ms() != event.spec.planned_start_ms()
         and has_registrations(context)
     ):
-        spec = with_full_refund(spec, context.now_ms, follows_start=True)
+        spec = with_full_refund(spec, context.now_ms)
     if isinstance(body, MoveDay):
         spec = with_recorded_move(event.spec, spec, body.day)
     # Time slots move with their day, unless that would cause validation errors.
@@ -485,14 +464,12 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
     return accepted(context.event_fact(kind, after, reason=body.day))
 
 
-def with_changed_day(
-    spec: EventSpec, body: MoveDay | CancelDay, now_ms: int, *, follows_slots: bool = True
-) -> EventSpec | Fault:
+def with_changed_day(spec: EventSpec, body: MoveDay | CancelDay, now_ms: int) -> EventSpec | Fault:
     """Return the specification with the day moved or cancelled, or the validation error that forbids it."""
     day = spec.day(body.day)
     if day is None:
         return Fault("day", "no_choice")
-    refund = DayRefund(now_ms, follows_slots)
+    refund = DayRefund(now_ms, follows_slots=True)
     if isinstance(body, MoveDay):
         changed_day = _moved_day(spec, day, body, now_ms)
     else:

@@ -54,7 +54,7 @@ def readmit(
     if before.status not in ACTIVE:
         # Lower the prices for days that were cancelled and refunded while the order was inactive.
         apply_missed_reductions(spec, after)
-    if not _keep_usable_tickets(event, after, context.tickets_of(after), context.now_ms, channel):
+    if not _keep_usable_tickets(event, after, after.tickets(), context.now_ms, channel):
         return refused(Refusal.TICKET_TYPE_NOT_ON_SALE, "its days or slots are over or cancelled")
     if before.status in ACTIVE:
         return None
@@ -71,7 +71,7 @@ def readmit(
     return (
         reinstatement_refusal(context, after)
         or duplicate
-        or person_limit_refusal(context, after.person, len(context.tickets_of(after)))
+        or person_limit_refusal(context, after.person, len(after.tickets()))
     )
 
 
@@ -138,8 +138,6 @@ def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> 
         now_ms,
         most,
         offering=offering,
-        as_planned=False,
-        lowers_prices=True,
         readmit=lambda after: _keep_usable_tickets(
             event, after, after.tickets_and_donations(), now_ms, SalesChannel.WAITLIST
         ),
@@ -203,7 +201,7 @@ def _seat_party(context: Context, after: Registration, reason: str) -> Fact:
     free_seats = event.free_seats()
     take_seats(free_seats, event.need_of(after.ticket_kinds()))
     after.items = tuple(redecide_addons(context, after.items, free_seats))
-    give_seats(event, after, context.now_ms, lowers_prices=True)
+    give_seats(event, after, context.now_ms)
     is_held = after.status is RegistrationStatus.HELD
     fact_kind = FactKind.REGISTRATION_HELD if is_held else FactKind.REGISTRATION_CONFIRMED
     return context.fact(fact_kind, after, reason=reason)

@@ -25,6 +25,7 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.unpaid import can_be_asked_to_confirm, needs_mail_code, unpaid_items
+from veltrix.domain.orders.items import count_tickets
 from veltrix.domain.orders.registration import SEATED, Origin, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.admission import mailbox_refusal
@@ -102,7 +103,7 @@ def _verify_mailbox(context: Context, registration: Registration, mailbox: str) 
         return _not_held(registration)
     if origin is UNSET or not needs_mail_code(registration):
         return accepted()
-    added_unpaid = 0 if mailbox == origin.mailbox else context.count_tickets(unpaid_items(registration))
+    added_unpaid = 0 if mailbox == origin.mailbox else count_tickets(unpaid_items(registration))
     if refusal := mailbox_refusal(context, mailbox, added_unpaid):
         return refusal
     after = next_version(context, registration)

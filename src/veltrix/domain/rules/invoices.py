@@ -169,10 +169,10 @@ def _find_for_buyer(context: Context, body: IssueInvoice) -> Registration | Step
 
 
 def _with_order(body: IssueInvoice, registration: Registration, *, is_correction: bool) -> IssueInvoice:
-    """Add the order id to a command that was created for rules version 10, just before an upgrade.
+    """Add the order id to a command that has none.
 
-    Under those rules, a transferred ticket took its share of the invoice to its new registration. Such
-    tickets are listed in `elsewhere`, so that the credit note omits them.
+    If the invoice has none either, a transferred ticket took its share to its new registration.
+    `elsewhere` lists such tickets, so that the credit note omits them.
     """
     order = order_of(registration)
     if is_correction:
@@ -180,11 +180,11 @@ def _with_order(body: IssueInvoice, registration: Registration, *, is_correction
         orders = invoiced_orders(registration)
         order = orders[-1] if orders else order_of_holder(registration, holder=1)
     invoice = open_invoice(registration, order)
-    is_legacy_invoice = invoice is not None and invoice.order is UNSET
+    may_be_split = invoice is not None and invoice.order is UNSET
     return replace(
         body,
         order=order,
-        elsewhere=tuple(transferred_ticket_numbers(registration)) if is_legacy_invoice else UNSET,
+        elsewhere=tuple(transferred_ticket_numbers(registration)) if may_be_split else UNSET,
     )
 
 
@@ -214,7 +214,7 @@ def update_invoice(event: EventState, fact: Fact, now_ms: int) -> None:
         # A sale is undone if nothing is charged after a reversal, a credit note, or a test key's payment.
         may_be_undone = fact.reason == PAYMENT_REVERSED or not invoices or after.is_test
         is_sale_undone = may_be_undone and not total_of(charged.lines)
-        # An undone sale gets only a credit note. Older rules could add an invoice with a total of zero.
+        # An undone sale gets only a credit note.
         if is_sale_undone:
             for invoice in invoices:
                 _add_credit_note(event, after, now_ms, draft, invoice)
@@ -257,7 +257,7 @@ def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -
 def _correct(event: EventState, after: Registration, now_ms: int, draft: _Draft) -> None:
     """Replace the order's outdated invoices, and invoice the tickets that were added."""
     invoices = open_invoices(after, draft.order)
-    # Invoices of the legacy rules have no `order`, and are always replaced as a whole.
+    # An invoice without an `order` is always replaced as a whole.
     corrects_separately = event.event.spec.separate_invoices and invoices and invoices[0].order
     if not corrects_separately or draft.omitted_tickets:
         _issue(event, after, now_ms, draft)
@@ -283,11 +283,10 @@ def _add_invoice(
     spec = event.event.spec
     order = draft.order
     earlier_documents = invoices_of(after, order)
-    charged = charged_to(order, event.event, after, draft.language, names_slots=True)
-    charged = charged.without(other_tickets)
+    charged = charged_to(order, event.event, after, draft.language).without(other_tickets)
     other_charges = draft.other_charges.without(other_tickets)
-    undated = (not spec.has_date()) or UNSET
-    period = service_time(spec, after, from_joining=True)
+    undated = not spec.has_date() or UNSET
+    period = service_time(spec, after)
     lines, starts, ends = _with_service_days(
         charged.lines, other_charges.lines, period, earlier_documents, undated
     )
@@ -325,7 +324,7 @@ def _add_invoice(
         separate=bool(other_tickets and open_invoices(after, order)) or UNSET,
         undated=any(line.undated for line in lines) or undated,
     )
-    _append_document(after, invoice, draft)
+    _append_document(after, invoice)
     if order == order_awaiting_invoice(after):
         after.invoice_wish = UNSET
 
@@ -347,16 +346,16 @@ def _add_credit_note(
         payload=_inherited_payload(after, invoice),
         received=UNSET,
         version=after.version,
-        # Rules 10 split an invoice at a ticket transfer, and `received` marks the new holder's part.
+        # `received` marks the new holder's part of an invoice that a ticket transfer has split.
         partly=invoice.received is True or lines != invoice.lines or UNSET,
         order=draft.order,
         range=_number_range(event),
         separate=len(open_invoices(after, draft.order)) > 1 or UNSET,
     )
-    _append_document(after, credit_note, draft)
+    _append_document(after, credit_note)
 
 
-def _append_document(after: Registration, document: Invoice, draft: _Draft) -> None:
+def _append_document(after: Registration, document: Invoice) -> None:
     if document.undated:
         document = replace(document, postponement_in_xml=True)
     after.invoices = (*(after.invoices or ()), document)

@@ -123,9 +123,9 @@ def next_version(context: Context, registration: Registration, **changes: object
     after = registration.following(context.now_ms)
     for name, value in changes.items():
         setattr(after, name, value)
-    # A registration stored by older rules gets its account with its first change.
+    # A registration that was stored without an account gets one with its first change.
     open_account(context.event.spec, registration, after)
-    store_account_fixes(after)
+    mark_account(after)
     return after
 
 
@@ -154,15 +154,16 @@ def announce_further_items(context: Context, first: Fact, numbers: Sequence[int]
     return StepResult(further_facts(context.event_state, first, numbers, context.now_ms))
 
 
-def store_account_fixes(after: Registration) -> None:
-    """Record in the account which fixes of the rules apply to it.
+def mark_account(after: Registration) -> None:
+    """Mark the account as one that keeps test money and donations apart.
 
-    Previews settle an account without knowing the rules version, so they rely on these flags.
+    A stored account without these marks keeps its amounts until its registration changes.
     """
-    if after.account and after.account.test_payments:
+    if not after.account:
+        return
+    if after.account.test_payments:
         after.account = replace(after.account, separates_test_money=True)
-    if after.account:
-        # A fee that earlier rules charged is in the books and on invoices, so it stays a fee.
-        donations = after.donations(with_ended=True)
-        if donations and not any(item.fee_minor for item in donations):
-            after.account = replace(after.account, keeps_donations=True)
+    # A fee that was charged for a donation is in the books and on invoices, so it stays a fee.
+    donations = after.donations(with_ended=True)
+    if donations and not any(item.fee_minor for item in donations):
+        after.account = replace(after.account, keeps_donations=True)

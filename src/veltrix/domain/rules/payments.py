@@ -170,7 +170,7 @@ def _credit(
     if context.event.status is not EventStatus.CANCELLED:
         # The organizer's waiver of the unpaid rest does not extend to transferred tickets.
         if body.accept_less and after.id == body.registration:
-            _waive_rest(context, after)
+            _waive_rest(after)
         settlement = settle_payment(context, after, share.arrived_minor, person)
     # A course is several dates sold together. An offline payment may have been made before the course was
     # cancelled, so the cancellation fee must be decided again.
@@ -182,7 +182,7 @@ def _credit(
     return settlement
 
 
-def _waive_rest(context: Context, after: Registration) -> None:
+def _waive_rest(after: Registration) -> None:
     donations = own_donations(after)
     waive_shortfall(after, donations)
     if after.tickets():  # a donation that is waived in full ends, unless the order has no ticket
@@ -247,10 +247,10 @@ def reverse_payment(context: Context, body: ReversePayment) -> StepResult:
         if stays_with_payer and payment.payer != books.order:
             books.others_reversed_minor += part.amount_minor
         books.payments[payment.id] = replace(payment, arrived_minor=payment.arrived_minor - part.amount_minor)
-    _forget_unused_payments(context, books)
+    _forget_unused_payments(books)
     if body.accept_less and context.event.status is not EventStatus.CANCELLED:
         after.account = books.account()
-        _waive_rest(context, after)
+        _waive_rest(after)
     settle(context.event, after, books)
     review_overdue_hold(context, after)
     # If another mail has `announced` the reversal, `DATE_CHANGED` suppresses the usual one.
@@ -259,10 +259,9 @@ def reverse_payment(context: Context, body: ReversePayment) -> StepResult:
     return tag_with_device(body.device, accepted(fact))
 
 
-def _forget_unused_payments(context: Context, books: Bookkeeper) -> None:
+def _forget_unused_payments(books: Bookkeeper) -> None:
     """Drop the payments that were reversed completely, unless funds, refunds or disputes refer to them."""
-    used = {position.payment for position in books.funds}
-    used.update(books.disputes)
+    used = {position.payment for position in books.funds} | books.disputes.keys()
     used.update(part.payment for refund in books.refunds.values() for part in refund.parts)
     books.payments = {
         key: payment for key, payment in books.payments.items() if key in used or payment.arrived_minor

@@ -24,7 +24,7 @@ from veltrix.domain.money.vat import with_corrected_rates
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.deadlines import limit_holds
 from veltrix.domain.rules.invoices import update_invoice
-from veltrix.domain.rules.lookup import store_account_fixes
+from veltrix.domain.rules.lookup import mark_account
 from veltrix.domain.rules.seats.assigning import assign_seats
 from veltrix.domain.slots.notes import note_for
 from veltrix.domain.slots.private import record_smallest_groups
@@ -43,14 +43,13 @@ def complete_fact(event: EventState, fact: Fact, now_ms: int) -> None:
     if after is None:
         return
     # A ticket for a day or time slot lapses when that time has passed, and its hold (temporary reservation)
-    # must not last longer. Older versions of the business rules lack this limit.
+    # must not last longer.
     if event.lapses.are_possible and after.hold_deadline_ms:
         limit_holds(event, after, after.tickets(), now_ms)
     spec = event.event.spec
     before = event.registrations.get(after.id)
     # Tickets that get their place after the event has moved store the refund terms that apply now.
-    has_event_moved = spec.refund_cutoffs or event.event.moves.rescheduled_ms
-    if has_event_moved:
+    if spec.refund_cutoffs or event.event.moves.rescheduled_ms:
         grant_terms(spec, before, after, now_ms)
     if spec.programme and after.payment:
         record_entry_delays(spec, before, after)
@@ -67,9 +66,9 @@ def complete_fact(event: EventState, fact: Fact, now_ms: int) -> None:
     elif before is not None and before.status is RegistrationStatus.EXPIRED:
         assign_seats(event, before, after)  # it may name seats of a plan that was removed
     if before is not None:
-        # A registration stored by older rules has no account yet.
+        # A stored registration may have no account yet.
         open_account(spec, before, after)
-    store_account_fixes(after)
+    mark_account(after)
     if after.account is not UNSET:
         after.account = with_corrected_rates(event.event, after.account)
     # Recompute the account: what each ticket costs, and which payment covers it.

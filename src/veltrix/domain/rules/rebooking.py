@@ -46,9 +46,8 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
     if context.by_registrant or (registration.account is not UNSET and registration.account.rebooked):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a registration is rebooked once, by its series")
     # Donations that the command does not name stay with a cancelled date.
-    may_stay = context.event.status is EventStatus.CANCELLED
     staying_donations: set[int] = set()
-    if may_stay:
+    if context.event.status is EventStatus.CANCELLED:
         staying_donations = {item.number for item in registration.donations()} - set(body.ticket_numbers)
     active_numbers = sorted(ticket.number for ticket in registration.active_tickets())
     if sorted((*body.ticket_numbers, *staying_donations)) != active_numbers:
@@ -57,9 +56,8 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
         return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot be rebooked")
     event = context.event
     after = next_version(context, registration)
-    # A `Fix` applies only from a certain rules version on, so that old logs replay unchanged.
     _release_refunded_buyers(after)
-    hand_over_tickets(event, after, body.to, body.ticket_numbers, with_chargebacks=True)
+    hand_over_tickets(event, after, body.to, body.ticket_numbers)
     # A `rebooked` ticket still counts as a use of its access code at this occurrence.
     after.items = tuple(
         replace(ticket, rebooked=True)
@@ -89,9 +87,7 @@ def _release_refunded_buyers(after: Registration) -> None:
     after.account = books.account()
 
 
-def hand_over_tickets(
-    event: Event, after: Registration, to: str, numbers: Sequence[int], *, with_chargebacks: bool = True
-) -> Handover:
+def hand_over_tickets(event: Event, after: Registration, to: str, numbers: Sequence[int]) -> Handover:
     """End the tickets with these numbers, and return their prices and money for the registration `to`."""
     settle(event, after)
     books = bookkeeper_of(after)
@@ -102,7 +98,7 @@ def hand_over_tickets(
         after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None
     prices_minor = {number: tickets[number].price_minor for number in numbers}
     holder = Buyer(books.order, after.id, after.holder)
-    books.rebooked = books.hand_over(to, prices_minor, holder, with_chargebacks=with_chargebacks)
+    books.rebooked = books.hand_over(to, prices_minor, holder)
     # `kept_minor` is the cancellation fee, and rebooking has none.
     after.items = tuple(
         replace(ticket, kept_minor=0) if ticket.number in numbers and ticket.price_minor else ticket

@@ -58,7 +58,6 @@ from veltrix.domain.money.day_refunds import (
     pending_days,
     pending_reductions,
 )
-from veltrix.domain.money.entry_delays import spec_for_refunds
 from veltrix.domain.money.fees import (
     reduce_prices,
     refund_days_from,
@@ -108,7 +107,7 @@ def decide_refund(context: Context, body: ReturnMoney) -> StepResult:
         return refused(Refusal.PAYMENT_REFUSED, "the event is not cancelled")
     tickets_before = after.items
     paid_before = _paid_prices(after)
-    apply_decision(event, after, body, context.state.rules_version)
+    apply_decision(event, after, body)
     if is_event_cancelled and body.percent and (refunded_by_ticket := paid_before - _paid_prices(after)):
         _retain_rest_of_prices(context, after, refunded_by_ticket)
         settle(event, after)
@@ -119,13 +118,13 @@ def decide_refund(context: Context, body: ReturnMoney) -> StepResult:
     )
 
 
-def apply_decision(event: Event, after: Registration, decision: ReturnMoney, rules: int) -> None:
+def apply_decision(event: Event, after: Registration, decision: ReturnMoney) -> None:
     """Change the tickets and the account of `after` as `decide_refund` describes."""
-    donations = spared_donations(after, rules)
+    donations = spared_donations(after)
     if decision.elsewhere:
         mark_refunded_elsewhere(event, after)
     elif decision.from_day:
-        refund_days_from(event, after, decision.from_day, donations, rules)
+        refund_days_from(event, after, decision.from_day, donations)
     elif decision.unused:
         refund_unused(after, donations)
     elif decision.keep:
@@ -133,7 +132,7 @@ def apply_decision(event: Event, after: Registration, decision: ReturnMoney, rul
         has_undecided = after.account and after.account.funds_minor(Pot.UNDECIDED)
         is_cancelled = event.status is EventStatus.CANCELLED
         if is_cancelled and not has_undecided:
-            retain_prices(event, after, donations, rules)
+            retain_prices(event, after, donations)
         else:
             retain_undecided(after)
     elif decision.percent is UNSET:
@@ -324,8 +323,8 @@ def _deduct_from_announced(after: Registration, books: Bookkeeper, refund: Refun
 def _match_failed_refund(books: Bookkeeper, body: EndRefund, new_id: str) -> Refund | None:
     """Find the online refund that has now failed but was recorded under another id, and give it `new_id`.
 
-    The refund is matched by reference and amount. Older rules merged some refunds, so the failed amount may
-    have to be split off from a larger recorded refund.
+    The refund is matched by reference and amount. A recorded refund may combine several, so the failed amount
+    may have to be split off.
     """
     candidates = [
         refund
@@ -375,7 +374,7 @@ def record_refund(context: Context, body: RecordRefund) -> StepResult:
     ]
     positions = books.refundable(referenced_payments)
     if body.only_tickets is not UNSET:
-        positions = refundable_at_door(after, positions, body.only_tickets, context.state.rules_version)
+        positions = refundable_at_door(after, positions, body.only_tickets)
     if body.payments or body.source is MoneySource.PROVIDER:
         positions = [
             position for position in positions if position.payment in (body.payments or referenced_payments)
@@ -406,7 +405,7 @@ def record_refund(context: Context, body: RecordRefund) -> StepResult:
 
 
 def refundable_at_door(
-    order: Registration, positions: Sequence[Position], numbers: Collection[int], rules: int
+    order: Registration, positions: Sequence[Position], numbers: Collection[int]
 ) -> list[Position]:
     """Select the positions that the box office may refund for the tickets with these numbers.
 
@@ -417,7 +416,7 @@ def refundable_at_door(
         position
         for position in positions
         if position.ticket_number in numbers
-        and (position.pot is not Pot.FEE)
+        and position.pot is not Pot.FEE
         and (position.pot is Pot.OWED or position.ticket_number not in used)
     ]
 
@@ -516,7 +515,7 @@ def _withdraw(
     less or made the refund in the provider's dashboard (`external`).
     """
     amount_minor = body.amount_minor
-    donations = spared_donations(after, context.state.rules_version)
+    donations = spared_donations(after)
     positions = sorted(
         positions, key=lambda position: position.pot is Pot.PRICE and position.ticket_number in donations
     )
@@ -606,22 +605,18 @@ def _retain_rest_of_prices(context: Context, after: Registration, refunded: Coll
     promise €40, the €20 stay undecided instead: the highest allowed fee, €10, would refund more than the
     organizer asked for. `refunded` holds ticket numbers.
     """
-    spec = spec_for_refunds(context.event.spec, context.state.rules_version)
-    promised_percent = partial(cancellation_refund_percent, spec, after, context.now_ms)
-    is_exact, paid_by_ticket = True, _paid_prices(after)
-    donations = spared_donations(after, context.state.rules_version)
-    # Newer rules (`is_exact`) also retain the same payers' other tickets, except for donations.
-    numbers = {*refunded, *_paid_by_same_payers(after, refunded) - donations} if is_exact else refunded
+    promised_percent = partial(cancellation_refund_percent, context.event.spec, after, context.now_ms)
+    paid_by_ticket = _paid_prices(after)
+    donations = spared_donations(after)
+    # The money for the same payers' other tickets is retained too, except for donations.
+    numbers = {*refunded, *_paid_by_same_payers(after, refunded) - donations}
     max_fees = {
         ticket.number: ticket.price_minor
         - refund_minor(ticket.price_minor, promised_percent(ticket) or 0, ticket.currency)
         for ticket in after.items
         if ticket.number in numbers and is_charged(after, ticket)
     }
-    fees = {
-        number: paid_by_ticket[number] if is_exact else min(paid_by_ticket[number], max_fees[number])
-        for number in max_fees
-    }
+    fees = {number: paid_by_ticket[number] for number in max_fees}
     # More is left than the terms allow as fees, so decide only the tickets that have no money left.
     if sum(fees.values()) > sum(max_fees.values()):
         fees = {number: 0 for number in fees if not paid_by_ticket[number]}

@@ -5,8 +5,7 @@ passes the `*_refusal` checks, each of which returns a refusal or None. If two s
 registration is confirmed, or held until she pays; otherwise it is waitlisted. If the event selects its
 attendees, the registration becomes an application for approval or an entry in a draw instead.
 
-Every outcome, even a refusal, is recorded as a fact with the new registration. `context.has(Fix.…)` guards
-later corrections, so that old commands replay with the same result.
+Every outcome, even a refusal, is recorded as a fact with the new registration.
 """
 
 from __future__ import annotations
@@ -152,7 +151,7 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         or payment_method_refusal(context, body)
         or (new_order_refusal(context, body, replaced) if event.has_member_types else None)
     )
-    people = len(context.tickets_among(body.ticket_types))
+    people = len(context.event.spec.without_donations(body.ticket_types))
     if not refusal and people and event.event.has_pending_draw and _is_subject_to_selection(context, body):
         return _enter_draw(context, body)
     if refusal := refusal or person_limit_refusal(context, body.person, people, replaced):
@@ -163,12 +162,10 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         return _record_refusal(context, body, refusal)
     status = RegistrationStatus.CONFIRMED if is_seated else RegistrationStatus.WAITLISTED
     registration = _build_registration(context, body, status)
-    if refusal := _total_refusal(body, registration) or _appointment_refusal(context, body, registration):
+    if refusal := _total_refusal(body, registration) or _appointment_refusal(body, registration):
         return _record_refusal(context, body, refusal)
     if _must_apply(context, body):
         return _create_application(context, body, registration)
-    if _is_for_series(body) and (refusal := _bank_transfer_refusal(context, body, registration)):
-        return _record_refusal(context, body, refusal)
     # `origin` identifies the buyer's network and mailbox, each of which has a limit on unpaid tickets.
     if body.origin is not UNSET and (refusal := _limit_unpaid(context, body, registration)):
         return _record_refusal(context, body, refusal)
@@ -190,11 +187,9 @@ def _with_free_price_steps(context: Context, body: Register) -> Register:
     return body if type_keys == body.ticket_types else replace(body, ticket_types=type_keys, prices=UNSET)
 
 
-def _appointment_refusal(context: Context, body: Register, registration: Registration) -> StepResult | None:
+def _appointment_refusal(body: Register, registration: Registration) -> StepResult | None:
     """Refuse a sale by a box office `device` if a chosen appointment slot is full."""
-    if not body.device:
-        return None
-    if any(ticket.slot and not ticket.has_place for ticket in registration.items):
+    if body.device and any(ticket.slot and not ticket.has_place for ticket in registration.items):
         return refused(Refusal.FULL, "there is no room in a chosen slot")
     return None
 
@@ -233,9 +228,7 @@ def _is_subject_to_selection(context: Context, body: Register) -> bool:
 
 
 def _must_apply(context: Context, body: Register) -> bool:
-    spec = context.event.spec
-    # Earlier rules (`counts_donations`) also require approval of an order that has only donations.
-    needs_approval = bool(spec.needs_approval_for(body.ticket_types))
+    needs_approval = context.event.spec.needs_approval_for(body.ticket_types)
     return needs_approval and _is_subject_to_selection(context, body)
 
 
@@ -252,7 +245,7 @@ def _enter_draw(context: Context, body: Register) -> StepResult:
     registration = _build_registration(context, body, status)  # so its add-ons show what is available
     refusal = _total_refusal(body, registration)
     if is_late:
-        refusal = refusal or person_limit_refusal(context, body.person, len(context.tickets_of(registration)))
+        refusal = refusal or person_limit_refusal(context, body.person, len(registration.tickets()))
     if not could_ever_fit(event, needed_seats):
         refusal = refusal or refused(Refusal.PARTY_TOO_LARGE, "the party is larger than the event")
     refusal = refusal or entries_refusal(context)
@@ -322,7 +315,7 @@ def _limit_unpaid(context: Context, body: Register, registration: Registration) 
     origin, payment = registration.origin, registration.payment
     if origin is UNSET or payment is UNSET:
         return None
-    priced_count = priced_tickets(registration, context.tickets_of(registration))
+    priced_count = priced_tickets(registration, registration.tickets())
     if refusal := mailbox_refusal(context, origin.mailbox, priced_count):
         return refusal
     can_confirm_quickly = payment.method is PaymentMethod.ONLINE or (
@@ -338,15 +331,6 @@ def _waitlist_refusal(context: Context, body: Register) -> StepResult | None:
         return refusal
     cannot_wait = _is_for_series(body) or body.paid is True or body.device is not UNSET
     return refused(Refusal.FULL, "there is no room") if cannot_wait else None
-
-
-def _bank_transfer_refusal(context: Context, body: Register, registration: Registration) -> StepResult | None:
-    """Refuse a registrant's bank transfer for a booking under rules before `Fix.BOOKING_BY_TRANSFER`.
-
-    Those versions allow it only for a course, a series whose occurrences are sold together.
-    """
-    payment = registration.payment
-    return None
 
 
 def _record_refusal(context: Context, body: Register, refusal: StepResult) -> StepResult:
@@ -408,13 +392,11 @@ def _build_registration(context: Context, body: Register, status: RegistrationSt
     if code is not None or spec.quantity_discounts or spec.prorated:
         _apply_discounts(context, body, code, registration)
     if body.arrangement is not UNSET:
-        _apply_arrangement(context, registration.items, body.arrangement, max(0, body.covered_minor or 0))
+        _apply_arrangement(registration.items, body.arrangement, max(0, body.covered_minor or 0))
     return registration
 
 
-def _apply_arrangement(
-    context: Context, tickets: Sequence[Ticket], arrangement: Arrangement, stated_minor: int
-) -> None:
+def _apply_arrangement(tickets: Sequence[Ticket], arrangement: Arrangement, stated_minor: int) -> None:
     """Reduce the prices by what is not charged here, because the organizer has arranged it otherwise.
 
     `stated_minor` is the amount paid outside Veltrix. Take two €20 tickets and a stated €30. With
@@ -513,23 +495,22 @@ def _apply_discounts(
         uses_left = (
             None if code.uses is None else code.uses - times_used(context.event_state.code_uses, code.hash)
         )
-        applied_code = AppliedCode(code, uses_left, False)
+        applied_code = AppliedCode(code, uses_left)
     lines = price_lines(spec, choices, applied_code, context.now_ms)
     stated_prices = (
         dict(enumerate(body.prices)) if body.prices and prices_are_already_paid(context, body) else {}
     )
-    uses_stated_prices = body.visit is UNSET
     items = [ticket for tickets in tickets_with_addons for ticket in tickets]
     for ticket, line in zip(items, lines, strict=True):
         if code is not None and line.uses_code:
             ticket.code = code.hash
         list_minor = (spec.ticket_type(ticket.ticket_type) or line.ticket_type).price_minor
-        if uses_stated_prices:
+        if body.visit is UNSET:
             stated_minor = stated_prices.get(line.ticket)
             keeps_price = ticket.addon is UNSET and stated_minor not in (None, line.price_minor)
             ticket.list_minor = list_minor if spec.prorated else UNSET
         else:
-            # Older rules and pass visits recognize a special price by its difference from the list price.
+            # A pass visit's special price is recognized by its difference from the list price.
             keeps_price = not line.uses_code and ticket.price_minor != list_minor
         if not keeps_price:
             ticket.price_minor = min(ticket.price_minor, line.price_minor)

@@ -131,9 +131,6 @@ def can_reinstate(context: Context, registration: Registration, person: str, pai
     # `readmit` reprices the tickets in place, so it is given a copy. It returns a refusal or None.
     candidate = registration.following(context.now_ms)
     candidate.status = RegistrationStatus.CONFIRMED
-    # The payment must cover the new prices. Older versions of the business rules, which lack this fix and
-    # must replay unchanged, compare it with the original prices.
-    priced = candidate
     return (
         registration.status is RegistrationStatus.EXPIRED
         and person == registration.person
@@ -141,7 +138,7 @@ def can_reinstate(context: Context, registration: Registration, person: str, pai
         and event.status in (EventStatus.OPEN, EventStatus.CLOSED)
         and not event.spec.has_ended(context.now_ms)
         and readmit(context, candidate, SalesChannel.RESERVATION) is None
-        and paid_minor >= sum(ticket.price_minor for ticket in priced.tickets_and_donations())
+        and paid_minor >= sum(ticket.price_minor for ticket in candidate.tickets_and_donations())
         and context.can_seat(context.event_state.need_of(candidate.ticket_kinds()))
     )
 
@@ -181,8 +178,8 @@ def grant_paid_addons(context: Context, after: Registration, free: dict[str, int
         return
     tickets = list(after.items)
     if after.payment is not UNSET:
-        spare_minor = after.spendable_minor() - total_without_held_addons_minor(after)
-        spare_minor += after.others_debt_minor()
+        due_minor = total_without_held_addons_minor(after) - after.others_debt_minor()
+        spare_minor = after.spendable_minor() - due_minor
         for index, ticket in enumerate(tickets):
             if ticket.addon is UNSET or ticket.price_minor > spare_minor:
                 continue

@@ -32,7 +32,7 @@ def transfer_recipients(
     """Yield the id and registration of every recipient split off from `origin`, recursively.
 
     The registration is None if it is not in memory. Ticket numbers in `excluded` are skipped. The processing
-    service loads these registrations before it decides a payment, under every rules version.
+    service loads these registrations before it decides a payment.
     """
     # A recipient may have transferred the ticket again. Such a chain is followed only to a limited depth.
     if depth >= limits.PASSED_ON_FOLLOWED:

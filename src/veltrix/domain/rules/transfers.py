@@ -28,7 +28,7 @@ from veltrix.domain.money.orders import order_of, order_of_holder
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.money.returns import donated_funds, own_donations
 from veltrix.domain.orders.holder_versions import next_holder
-from veltrix.domain.orders.items import leading_numbers
+from veltrix.domain.orders.items import count_tickets, leading_numbers
 from veltrix.domain.orders.registration import (
     SEATED,
     UNDECIDED,
@@ -78,7 +78,7 @@ def transfer(context: Context, body: Transfer) -> StepResult:
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
-    if context.by_registrant and not (may_transfer(context.event.spec, registration, body.ticket_number)):
+    if context.by_registrant and not may_transfer(context.event.spec, registration, body.ticket_number):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer transfers tickets of this event")
     if registration.status is RegistrationStatus.ENTERED:
         return refused(Refusal.NOT_CONFIRMED, "an entry cannot change hands before it is drawn")
@@ -90,16 +90,14 @@ def transfer(context: Context, body: Transfer) -> StepResult:
         leaves_registration = to_another_person and splits_off(registration, body.ticket_number)
         if not leaves_registration:
             return _change_attendee(context, body, registration, tickets[0])
-    if to_another_person and (
-        refusal := person_limit_refusal(context, body.person, context.count_tickets(tickets))
-    ):
+    if to_another_person and (refusal := person_limit_refusal(context, body.person, count_tickets(tickets))):
         return refusal
     if registration.account is not UNSET and len(registration.account.buyers) >= limits.FORMER_HOLDERS_MAX:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, f"it was transferred {limits.FORMER_HOLDERS_MAX} times")
     # A donor keeps the registration, unless it has a waitlist position or guests, whose codes must last.
     keeps_registration = (
         to_another_person
-        and _staying_donations(context, registration)
+        and own_donations(registration)
         and registration.status in SEATED
         and not registration.guests()
     )
@@ -131,11 +129,6 @@ def _requested_tickets(
     if any(ticket.checked_in_ms is not None for ticket in tickets):
         return refused(Refusal.TICKET_CHECKED_IN, "a seat that was checked in cannot change hands")
     return tickets
-
-
-def _staying_donations(context: Context, registration: Registration) -> set[int]:
-    """Return the numbers of the donations that must not pass to a new contact."""
-    return own_donations(registration)
 
 
 def splits_off(registration: Registration, number: int) -> bool:
@@ -203,7 +196,7 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
     if body.person == registration.person:
         return accepted(_transfer_fact(context, body, registration, after))
     after.memberships = UNSET  # the new holder has proven nothing
-    if donations := _staying_donations(context, registration):
+    if donations := own_donations(registration):  # donations never pass to a new contact
         _end_donations(context, after, donations)
     # Mark the tickets that were cancelled earlier, which the new holder must not see.
     after.items = tuple(
@@ -216,7 +209,7 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
         former = FormerHolder(books.order, registration.holder, registration.person, registration.payload)
         after.former_holders = (*(registration.former_holders or ()), former)
         books.buyers[books.order] = _keep_order_with_buyer(
-            context, body, registration, after, books, registration.items, new_order
+            body, registration, after, books, registration.items, new_order
         )
         books.order = new_order
         settle(context.event, after, books)
@@ -334,7 +327,6 @@ def _received_ticket(ticket: Ticket, new_numbers: Mapping[int, int]) -> Ticket:
 
 
 def _keep_order_with_buyer(
-    context: Context,
     body: Transfer,
     before: Registration,
     after: Registration,
@@ -386,9 +378,9 @@ def _split_money(
         return
     books = bookkeeper_of(remaining)
     new_books = Bookkeeper(Account(order_of(received)))
-    buyer = _keep_order_with_buyer(context, body, before, remaining, books, tickets, new_books.order)
+    buyer = _keep_order_with_buyer(body, before, remaining, books, tickets, new_books.order)
     prices_minor = {ticket.number: ticket.price_minor for ticket in tickets}
-    handover = books.hand_over(received.id, prices_minor, buyer, with_chargebacks=True)
+    handover = books.hand_over(received.id, prices_minor, buyer)
     new_books.take_over(handover, [ticket.number for ticket in received.items])
     new_books.test_payments = books.test_payments
     new_books.others_reversed_minor = books.others_reversed_minor
@@ -416,7 +408,7 @@ def _correct_address(context: Context, body: Transfer) -> StepResult:
         if context.by_registrant and registration.status is RegistrationStatus.ENTERED:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "an entry is for the address that confirmed it")
         if body.person != registration.person and (
-            refusal := person_limit_refusal(context, body.person, len(context.tickets_of(registration)))
+            refusal := person_limit_refusal(context, body.person, len(registration.tickets()))
         ):
             return refusal
     after = _with_new_contact(context, body, registration)

@@ -28,7 +28,7 @@ from veltrix.domain.events.faults import Fault
 DEFAULT_POOL: Final = "seats"
 WHEELCHAIR_POOL: Final = "wheelchair"
 TABLE_MARK: Final = "#"
-"""Begins the name of a row that is a table. Plans have tables since `Since.TABLES`."""
+"""Begins the name of a row that is a table."""
 
 _POOL: Final = re.compile(r"\[([a-z0-9](?:[a-z0-9_-]{0,62}[a-z0-9])?)\]")
 _ROW_NAME: Final = re.compile(r"#?\w[\w .]{0,15}")
@@ -193,14 +193,6 @@ def split_seat_key(key: str) -> tuple[str, str, str]:
 
 def hall_of(spec: EventSpec) -> Hall | None:
     return None if spec.hall is None else parse_hall(spec.hall)
-
-
-def has_tables(spec: EventSpec) -> bool:
-    try:
-        hall = hall_of(spec)
-    except HallError:
-        return False  # every rules version refuses the plan
-    return hall is not None and bool(hall.tables)
 
 
 @lru_cache(maxsize=limits.HALLS_CACHED)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventSpec, TicketType
 from veltrix.domain.events.faults import Fault
 from veltrix.domain.validation.event import check_spec
@@ -29,12 +28,7 @@ def newly_limited_types(event: Event, new: EventSpec) -> list[str]:
 
 
 def check_change(
-    old: EventSpec,
-    new: EventSpec,
-    *,
-    published: bool,
-    max_pools: int = limits.POOLS_PER_TICKET_TYPE_MAX,
-    unordered: Collection[str] = (),
+    old: EventSpec, new: EventSpec, *, published: bool, unordered: Collection[str] = ()
 ) -> list[Fault]:
     """Return the faults of changing `old` into `new`.
 
@@ -42,7 +36,7 @@ def check_change(
     only if it is in `unordered`, the types that nobody has ordered, because a pool counts a ticket at the
     time of the order.
     """
-    faults = check_spec(new, max_pools)
+    faults = check_spec(new)
     if new.form.version < old.form.version:
         faults.append(Fault("form.version", "form_version_low", {"least": old.form.version}))
     if new.form.questions != old.form.questions and new.form.version == old.form.version:

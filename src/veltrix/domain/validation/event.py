@@ -57,15 +57,22 @@ _NON_GEOGRAPHIC_ZONE = re.compile(r"localtime$|posixrules$|Factory$|posix/|right
 _SYSTEM_ERRORS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.EIO)
 _INSTANT_MAX_MS = 253_402_300_799_999
 """The end of the year 9999: what ISO 8601 and RFC 3339 can write."""
+_CHECKED_SEPARATELY = frozenset(
+    {"seats_per_registration", "seats_per_person", "approval_days", "answers_kept_days", "returning_until"}
+)
+"""The settings whose range is checked with related fields, or only by the API."""
 
 
-def check_spec(spec: EventSpec, max_pools: int = limits.POOLS_PER_TICKET_TYPE_MAX) -> list[Fault]:
-    """Return all faults of a specification; empty if it is valid."""
+def check_spec(spec: EventSpec) -> list[Fault]:
+    """Return all faults of a specification; empty if it is valid.
+
+    A refusal stores the first fault, so a change of the order requires a new rules version.
+    """
     return [
         *_check_identity(spec),
         *_check_times(spec),
         *check_hall(spec),
-        *_check_capacity(spec, max_pools),
+        *_check_capacity(spec),
         *_check_form(spec.form),
         *_check_sale_settings(spec),
         *_check_addons(spec),
@@ -78,8 +85,7 @@ def check_spec(spec: EventSpec, max_pools: int = limits.POOLS_PER_TICKET_TYPE_MA
         *_check_invitations(spec),
         *_check_draw(spec),
         *check_admits(spec),
-        # Newer settings come last, because replaying old commands must report faults in the same order.
-        *_check_ranges(spec, *(name for name in SETTINGS if SETTINGS[name].since > 11)),
+        *_check_ranges(spec, *(name for name in SETTINGS if name not in _CHECKED_SEPARATELY)),
         *_check_memberships(spec),
         *_check_entry_hours(spec),
     ]
@@ -205,7 +211,7 @@ def _check_window(path: str, window: Window) -> Iterator[Fault]:
         yield Fault(path, "window_reversed")
 
 
-def _check_capacity(spec: EventSpec, max_pools: int) -> Iterator[Fault]:
+def _check_capacity(spec: EventSpec) -> Iterator[Fault]:
     if not 1 <= len(spec.pools) <= limits.POOLS_MAX:
         yield Fault("pools", "entries_out_of_range", {"count": len(spec.pools), "most": limits.POOLS_MAX})
     pool_keys = {pool.key for pool in spec.pools}
@@ -229,20 +235,20 @@ def _check_capacity(spec: EventSpec, max_pools: int) -> Iterator[Fault]:
     if len({ticket_type.key for ticket_type in spec.ticket_types}) != len(spec.ticket_types):
         yield Fault("categories", "category_twice")
     for ticket_type in spec.ticket_types:
-        yield from _check_ticket_type(ticket_type, pool_keys, max_pools)
+        yield from _check_ticket_type(ticket_type, pool_keys)
 
 
-def _check_ticket_type(ticket_type: TicketType, pool_keys: set[str], max_pools: int) -> Iterator[Fault]:
+def _check_ticket_type(ticket_type: TicketType, pool_keys: set[str]) -> Iterator[Fault]:
     path = f"categories.{ticket_type.key}"
     if not _KEY.fullmatch(ticket_type.key):
         yield Fault("categories", "invalid_key", {"given": ticket_type.key})
     yield from check_text(f"{path}.title", ticket_type.title, limits.TEXT_MAX_CHARS)
     # A donation admits nobody, and so needs no pool.
-    if ticket_type.admits and not 1 <= len(ticket_type.pools) <= max_pools:
+    if ticket_type.admits and not 1 <= len(ticket_type.pools) <= limits.POOLS_PER_TICKET_TYPE_MAX:
         yield Fault(
             f"{path}.pools",
             "pools_of_category",
-            {"count": len(ticket_type.pools), "most": max_pools},
+            {"count": len(ticket_type.pools), "most": limits.POOLS_PER_TICKET_TYPE_MAX},
         )
     if len(set(ticket_type.pools)) != len(ticket_type.pools):
         yield Fault(f"{path}.pools", "pool_named_twice")

@@ -20,7 +20,6 @@ from veltrix.domain.accounts.account import DOOR_SOURCES, MoneySource
 from veltrix.domain.accounts.journal import EntryKind
 from veltrix.domain.commands import Cancel, RecordRefund
 from veltrix.domain.events.event import Event, EventStatus
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.allocation import bookkeeper_of
 from veltrix.domain.money.returns import ReturnedBy, judge_return
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
@@ -200,7 +199,7 @@ def _refundable(registration: Registration, ticket_numbers: tuple[int, ...]) -> 
     """Return the refundable door payments for these tickets by payment method, excluding retained fees."""
     bookkeeper = bookkeeper_of(registration)
     amounts = Counter[MoneySource]()
-    for part in refundable_at_door(registration, bookkeeper.refundable(), ticket_numbers, NEWEST_RULES):
+    for part in refundable_at_door(registration, bookkeeper.refundable(), ticket_numbers):
         source = bookkeeper.payments[part.payment].source
         if source in DOOR_SOURCES:
             amounts[source] += bookkeeper.funds[part]

@@ -628,7 +628,7 @@ class EventOperations:
         is_unchanged = spec.planned_start_ms() == old_spec.planned_start_ms() and spec.venue == old_spec.venue
         if is_unchanged or not await self._has_registrations(view.event):
             return spec
-        return with_requested_offer(spec, self._clock.now_ms(), follows_start=True)
+        return with_requested_offer(spec, self._clock.now_ms())
 
     async def _has_registrations(self, event: Event) -> bool:
         return bool(await self._queries.registrations(Filter(event.id), after=-1, limit=1))

@@ -208,7 +208,7 @@ class Bill:
         )
 
     def _service_time(self) -> tuple[str, str]:
-        return service_time(self.cached_event.event.spec, self.registration, from_joining=True)
+        return service_time(self.cached_event.event.spec, self.registration)
 
     def has_current_service_dates(self) -> bool:
         """Whether the open invoices still have the right service dates. The event may have been moved."""
@@ -323,14 +323,7 @@ class Bill:
     def _compute_charges(self, language: str) -> tuple[InvoiceCharges, InvoiceCharges]:
         as_sample = self.registration.has_sample_invoice
         return self._combine(
-            charged_to(
-                self.order,
-                part.cached_event.event,
-                part.registration,
-                language,
-                as_sample=as_sample,
-                names_slots=True,
-            )
+            charged_to(self.order, part.cached_event.event, part.registration, language, as_sample=as_sample)
             for part in self.all_parts
         )
 

@@ -23,7 +23,7 @@ from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import order_of, order_of_purchase
 from veltrix.domain.orders.registration import (
     INVOICE_DATE_OFFSET,
-    LEGACY_INVOICE_DATE_OFFSET,
+    SHORT_INVOICE_DATE_OFFSET,
     Registration,
     Ticket,
 )
@@ -211,7 +211,7 @@ def _invoice_ticket_numbers(
     uses_legacy_spacing = any(
         not line.event and line.ticket_numbers[0] < INVOICE_DATE_OFFSET for line in invoiced_lines
     )
-    spacing = LEGACY_INVOICE_DATE_OFFSET if uses_legacy_spacing else INVOICE_DATE_OFFSET
+    spacing = SHORT_INVOICE_DATE_OFFSET if uses_legacy_spacing else INVOICE_DATE_OFFSET
     # Offset 0 is reserved for the billing registration. Unless that is the first root, all trees move up.
     first_range = 0 if billing is nodes[0].registration else 1
     offsets: dict[str, int] = {}

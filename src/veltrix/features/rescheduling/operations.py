@@ -246,7 +246,7 @@ class RescheduleOperations:
             and is_refundable
             and await self._queries.registrations(Filter(event.id), after=-1, limit=1)
         ):
-            spec = with_requested_offer(spec, now_ms, follows_start=True)
+            spec = with_requested_offer(spec, now_ms)
         return with_offer_until_start(spec)
 
     @Operation(

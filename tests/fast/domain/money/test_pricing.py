@@ -139,13 +139,14 @@ def test_order_is_charged_as_quoted_and_refused_if_a_cent_less_was_shown(seed):
             for _ in range(rng.randint(1, 4))
         ]
         quoted = quote(spec, wanted, partition.now_ms, state.free_seats(), applied)
+        quoted_types = [line.ticket_type.key for line in quoted.lines if line.ticket_type.addon_to is None]
         tickets = [
             TicketChoice(
                 key,
                 ticket.addons,
                 None if spec.ticket_type(key).minimum_minor is None else ticket.chosen_minor,
             )
-            for key, ticket in zip(quoted.requested_types, wanted, strict=True)
+            for key, ticket in zip(quoted_types, wanted, strict=True)
         ]
         code_hash = applied and code.hash
         too_low = place_order(partition, event, tickets, quoted.total_minor - 1, code_hash).decision

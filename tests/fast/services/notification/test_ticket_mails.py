@@ -590,7 +590,7 @@ async def test_a_mail_names_the_vat_that_a_sold_ticket_has_kept(mailer):
     spec = replace(
         event.spec, ticket_types=tuple(replace(kind, tax_bp=700) for kind in event.spec.ticket_types)
     )
-    event = replace(event, spec=spec, vat=history_after(event, spec, 1, keeps_sold=True, keeps_splits=True))
+    event = replace(event, spec=spec, vat=history_after(event, spec, 1, keeps_sold=True))
     custom = CustomText(Draft("held", "en", "{{ title }}", "{{ seats }}"))
     renderer = Renderer(SENDER, SIGNER, TEXTS, SimpleNamespace(find=lambda *_: custom))
     assert "19% VAT" in render_notice(notice_data(NoticeKind.HELD, about=order, of=event), renderer).text

@@ -459,9 +459,7 @@ async def test_a_donation_stays_outside_the_one_per_email_constraint(ledger: Ada
     await owner.create_registration(event, "anna", "std", "gift")
     await owner.create_registration(event, "anna", "gift")
     loaded = await ledger.adapter.load(0, RequiredKeys(people={(event, "anna")}))
-    assert loaded.people[event, "anna"] == Person(
-        registrations=1, ticket_count=1, donation_orders=2, donations=3
-    )
+    assert loaded.people[event, "anna"] == Person(registrations=1, ticket_count=1)
     refused = await owner.decide(owner.register(event, "anna"))
     assert refused.decisions[0].outcome is Outcome.REFUSED
 

@@ -62,7 +62,7 @@ def close_draw(context: Context, body: CloseDraw) -> StepResult:
     if event.spec.draw is None or context.now_ms < event.spec.draw.closes_ms:
         return refused(Refusal.DRAW_NOT_DUE, "the time to enter is not over")
     round_number = protocol.round_after(context.now_ms) if event.spec.draw.beacon else None
-    # Newer draws also freeze the free seats of each capacity pool and the counts of removed entries.
+    # Depending on its protocol, a draw freezes the free seats of each pool and the counts of removed entries.
     # Later steps recognize a draw that proves its winners by its `pools`.
     pools = _drawn_pools(context.event_state) if event.spec.draw.proves_winners else ()
     removals = context.event_state.counters.removals if event.spec.draw.publishes_removals else UNSET

@@ -68,9 +68,7 @@ def guard_entries(context: Context, decided: StepResult) -> StepResult:
             after.entry = Entry(before.entry.mailbox, before.entry.arrival)
         else:
             # The tickets may have changed, so recompute the seats needed from each pool.
-            after.entry = replace(
-                after.entry, need=context.event_state.need_of(_ticket_types(context, after))
-            )
+            after.entry = replace(after.entry, need=context.event_state.need_of(_ticket_types(after)))
         if publishes_removals and not is_list_frozen and (removal := _removal(context, before, after)):
             after.entry = replace(after.entry, removal=removal)
     return decided
@@ -94,7 +92,7 @@ def _removal(context: Context, before: Registration, after: Registration) -> Rem
         return Removal.CHANGED
     if after.status is not RegistrationStatus.ENTERED:
         return Removal(_why_skipped(context))
-    has_same_types = _ticket_types(context, after) == _ticket_types(context, before)
+    has_same_types = _ticket_types(after) == _ticket_types(before)
     return None if context.by_registrant or has_same_types else Removal.CHANGED
 
 
@@ -118,9 +116,9 @@ def _why_locked(context: Context, fact: Fact, before: Registration, after: Regis
         return None
     # The organizer must not favour an entrant with a ticket type that is hidden, needs an access code
     # (`event.locked`) or is not on sale.
-    for key in _ticket_types(context, after):
+    for key in _ticket_types(after):
         ticket_type = event.event.spec.ticket_type(key)
-        if ticket_type is None or key in _ticket_types(context, before):
+        if ticket_type is None or key in _ticket_types(before):
             continue
         if ticket_type.hidden or key in event.locked or not is_on_sale(context, ticket_type):
             return f"other entrants cannot choose category {key!r}"
@@ -134,5 +132,5 @@ def _locked_fields(registration: Registration) -> tuple[object, ...]:
     return registration.person, registration.holder, registration.payload, tickets
 
 
-def _ticket_types(context: Context, registration: Registration) -> tuple[str, ...]:
-    return tuple(ticket.ticket_type for ticket in context.tickets_of(registration))
+def _ticket_types(registration: Registration) -> tuple[str, ...]:
+    return tuple(ticket.ticket_type for ticket in registration.tickets())

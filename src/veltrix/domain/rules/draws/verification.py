@@ -88,7 +88,7 @@ def _outdated_refusal(context: Context, registration: Registration) -> StepResul
     event_code = registration.access_code
     if event_code is not None and spec.access_codes and spec.access_code(event_code) is None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
-    for ticket in context.tickets_of(registration):
+    for ticket in registration.tickets():
         code = ticket_code(context, registration, ticket)
         if code is None and ticket.code is not UNSET:
             return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")
@@ -107,7 +107,7 @@ def _verification_refusal(
     # that have waited, which draws share with the waitlist.
     if refusal := readmit(context, after, SalesChannel.WAITLIST, duplicate):
         return refusal
-    priced_ticket_count = 0 if after.origin is UNSET else priced_tickets(after, context.tickets_of(after))
+    priced_ticket_count = 0 if after.origin is UNSET else priced_tickets(after, after.tickets())
     return entries_refusal(context) or mailbox_refusal(context, body.mailbox, priced_ticket_count)
 
 

@@ -22,7 +22,7 @@ async def offered_prices(visitor: Visitor, queries: Queries, registration_id: st
     event = view.event
     order = await queries.registration(registration_id) if registration_id else None
     return {
-        ticket_type.key: added_ticket_minor(event, order, ticket_type, now_ms, as_checkout=True)
+        ticket_type.key: added_ticket_minor(event, order, ticket_type, now_ms)
         if order
         else prorated(event.spec, ticket_type, now_ms).price_minor
         for ticket_type in event.spec.ticket_types

@@ -25,7 +25,7 @@ async def describe_change(visitor: Visitor, event: Event, registration: Registra
     if target is None or ticket is None or ticket.ticket_type == target.key:
         return ""
     # Simulate the change, and compare the order's totals (its statement) before and after.
-    moved = if_moved(event, registration, ticket, target, visitor.fmt.now_ms, as_checkout=True)
+    moved = if_moved(event, registration, ticket, target, visitor.fmt.now_ms)
     return _describe_totals(visitor, statement_of(event, registration), statement_of(event, moved))
 
 

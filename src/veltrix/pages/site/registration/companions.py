@@ -49,8 +49,6 @@ class CompanionSection:
             ticket_type = event.spec.ticket_type(type_view.key)
             fits_party = 0 < type_view.admits <= companions_left  # a donation admits nobody
             if ticket_type and fits_party and type_view.offer in ON_SALE:
-                price_minor = added_ticket_minor(
-                    event, registration, ticket_type, fmt.now_ms, as_checkout=True
-                )
+                price_minor = added_ticket_minor(event, registration, ticket_type, fmt.now_ms)
                 offers.append(type_view._replace(price=fmt.price(price_minor, type_view.currency)))
         return offers
