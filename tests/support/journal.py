@@ -19,10 +19,10 @@ from veltrix.domain.events.event import PaymentTerms
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import PaymentMethod
+from veltrix.features.history.rebookings import RebookingJobFinder
 from veltrix.features.journal.balance import BalanceCheck
 from veltrix.features.journal.conversion import FactConverter
 from veltrix.features.journal.journal import Journal
-from veltrix.features.journal.rebookings_legacy import LegacyRebookings
 from veltrix.foundation.web.meters import NoMeters
 from veltrix.ops.journal_audit import JournalAudit
 from veltrix.ports.journal import RowFilter
@@ -49,9 +49,9 @@ class FactList:
         pass
 
 
-def no_rebookings() -> LegacyRebookings:
+def no_rebookings() -> RebookingJobFinder:
     """Return an empty lookup of orders that old releases moved to another date; the journal requires one."""
-    return LegacyRebookings(MemoryDocuments(), Signer(b"s" * 32), SystemEntropy())
+    return RebookingJobFinder(MemoryDocuments(), Signer(b"s" * 32), SystemEntropy())
 
 
 def create_journal(queries, store, partitions=1, *, rebookings=None, clock=None, on_stored=None):
@@ -73,7 +73,7 @@ async def audit_problems(queries, store=None, partitions=1):
 
 async def platform_journal_problems(platform):
     """Return the problems that the audit finds in a platform's journal."""
-    rebookings = LegacyRebookings(platform.documents, platform.signer, platform.entropy)
+    rebookings = RebookingJobFinder(platform.documents, platform.signer, platform.entropy)
     partitions = platform.log.identity.partitions
     audit = JournalAudit(platform.ledger, partitions, platform.journal_store, platform.documents, rebookings)
     return (await audit.run(platform.clock.now_ms(), lambda done, total: None)).problems

@@ -20,10 +20,10 @@ from veltrix.domain.accounts.account import Pot
 from veltrix.domain.accounts.journal import Entry
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Registration
+from veltrix.features.history.rebookings import RebookingJobFinder
 from veltrix.features.journal.balance import Sums, sums_of_account, sums_of_rows
 from veltrix.features.journal.conversion import FactConverter, concerns_journal
 from veltrix.features.journal.journal import scan_rows
-from veltrix.features.journal.rebookings_legacy import LegacyRebookings
 from veltrix.foundation.jobs.runner import KIND as JOB
 from veltrix.foundation.records.fact_reader import is_in_ledger
 from veltrix.ports.documents import Documents
@@ -63,7 +63,7 @@ class _TransitKey(NamedTuple):
 class _DerivedJournal:
     """A journal that is rebuilt in an empty store. Memory holds only what does not balance yet."""
 
-    def __init__(self, queries: Queries, rebookings: LegacyRebookings, store: JournalStore) -> None:
+    def __init__(self, queries: Queries, rebookings: RebookingJobFinder, store: JournalStore) -> None:
         self._queries = queries
         self._rebookings = rebookings
         self._store = store
@@ -152,7 +152,7 @@ class JournalAudit:
     partitions: int
     store: JournalStore
     documents: Documents
-    rebookings: LegacyRebookings
+    rebookings: RebookingJobFinder
     derived_store: JournalStore = field(default_factory=MemoryJournal)
     """An empty store for the derived rows."""
 

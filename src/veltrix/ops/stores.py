@@ -86,7 +86,7 @@ async def _audit_vault(config: Config) -> VaultReport:
 async def audit_journal(config: Config, queries: Queries, partitions: int, progress: Step) -> JournalReport:
     """Audit the journal. Skipped without the master key, which decrypts the records of legacy rebookings."""
     from veltrix.adapters.system import SystemClock, SystemEntropy
-    from veltrix.features.journal.rebookings_legacy import LegacyRebookings
+    from veltrix.features.history.rebookings import RebookingJobFinder
     from veltrix.ops.journal_audit import JournalAudit, JournalReport
     from veltrix.ops.temporary_stores import temporary_stores
 
@@ -99,7 +99,7 @@ async def audit_journal(config: Config, queries: Queries, partitions: int, progr
         return JournalReport(skipped=str(error))
     async with AsyncExitStack() as stack:
         store, documents = await _journal_and_documents(config, stack)
-        rebookings = LegacyRebookings(documents, signer, SystemEntropy())
+        rebookings = RebookingJobFinder(documents, signer, SystemEntropy())
         _, derived = await stack.enter_async_context(temporary_stores())
         return await JournalAudit(queries, partitions, store, documents, rebookings, derived).run(
             SystemClock().now_ms(), partial(progress, "Balancing")

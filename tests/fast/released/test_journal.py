@@ -27,8 +27,8 @@ from veltrix.app.data_directory import signer_of
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Pot
 from veltrix.domain.accounts.journal import Charge
+from veltrix.features.history.rebookings import RebookingJobFinder
 from veltrix.features.journal.balance import JOURNAL_UNCHECKED_MAX, BalanceCheck
-from veltrix.features.journal.rebookings_legacy import LegacyRebookings
 from veltrix.features.registrations.order_rows.reader import OrderRows
 from veltrix.observability.metrics import Metrics
 from veltrix.ops.stores import audit_journal
@@ -73,7 +73,7 @@ async def test_rebuilt_journal_matches_the_recorded_balances(release, tmp_path, 
         documents = SqlDocuments(await DocumentsFile.open(data / "documents.db"))
         for opened in (ledger, store, documents):
             stack.push_async_callback(opened.close)
-        rebookings = LegacyRebookings(documents, signer_of(config), SystemEntropy())
+        rebookings = RebookingJobFinder(documents, signer_of(config), SystemEntropy())
         metrics = Metrics()
         balance = BalanceCheck(store, metrics)
         journal = create_journal(
@@ -127,7 +127,7 @@ async def test_books_and_totals_equal_a_full_replay_before_any_order_row_is_buil
         )
         for opened in (file, ports.queries, ports.documents, ports.vault):
             stack.push_async_callback(opened.close)
-        rebookings = LegacyRebookings(ports.documents, signer, ports.entropy)
+        rebookings = RebookingJobFinder(ports.documents, signer, ports.entropy)
         journal = create_journal(ports.queries, ports.journal, PARTITIONS, rebookings=rebookings)
         orders = OrderRows(ports.order_rows, ports.queries, PARTITIONS, ports.clock)
         assert await replay_differences(ports, signer, journal, orders, ORGANIZER) == []

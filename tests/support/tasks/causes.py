@@ -42,9 +42,9 @@ from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.commands import CancelDay, RecordPayment
 from veltrix.domain.values import replace
-from veltrix.features.invoices.vat_repair import VAT_REPAIR_SHOWN_MS
-from veltrix.features.organizers.code_repairs import CODE_REPAIR_SHOWN_MS
-from veltrix.features.tasks.unseen_consents import UNSEEN_CONSENTS_SHOWN_MS
+from veltrix.features.upgrades.code_repairs import CODE_REPAIR_SHOWN_MS
+from veltrix.features.upgrades.unseen_consents import UNSEEN_CONSENTS_SHOWN_MS
+from veltrix.features.upgrades.vat_repair import VAT_REPAIR_SHOWN_MS
 from veltrix.foundation.jobs.runner import Job
 from veltrix.foundation.records.restores import Pause
 from veltrix.foundation.schemas.registration_responses import format_timestamp

@@ -31,7 +31,7 @@ from veltrix.domain.accounts.account import (
 )
 from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.history import methods, payers, refunds
+from veltrix.domain.history import payers, refunds
 from veltrix.domain.identifiers import PAYMENT, REGISTRATION, is_id
 from veltrix.domain.money.allocation import is_charged, is_undecided, rates_of, retainable_minor
 from veltrix.domain.money.bookkeeper import Bookkeeper, Claim, Position
@@ -206,7 +206,7 @@ def charged_order(registration: Registration) -> str:
 
 def unrecorded_promises(spec: EventSpec, registration: Registration) -> dict[int, int]:
     """Return the refunds that were promised but not stored for cancelled tickets, by ticket number."""
-    percent = refunds.promised_for_gone(spec, registration)
+    percent = refunds.promised_percent(spec, registration)
     if not percent or registration.checked_in() or spec.sells_passes:
         return {}
     return {
@@ -298,7 +298,7 @@ def _split_excess(registration: Registration, balances: Counter[str]) -> tuple[C
     For example, a paid €20 ticket was cancelled with a promised refund of €15. Those €15 are owed, and €5 are
     undecided: the organizer may still keep or refund them.
     """
-    excess_minor = max(0, balances.total() - methods.total_minor(registration))
+    excess_minor = max(0, balances.total() - refunds.total_minor(registration))
     # Start with the payments that the old rules would refund. `&` caps each amount at the payment's balance.
     excess = _sum_by_payment(registration, payers.going_back(registration), excess_minor) & balances
     # Take any remaining excess from the other balances, starting with the last payment.
@@ -310,13 +310,7 @@ def _split_excess(registration: Registration, balances: Counter[str]) -> tuple[C
     if registration.status is not RegistrationStatus.EXPIRED:
         retainable = [_retainable_price_minor(ticket) for ticket in registration.items]
         must_refund = _sum_by_payment(registration, payers.shares(registration, retainable))
-    # Simulate the decision to keep the rest. The fees that it would add are the undecided total.
-    tickets_before_and_after = zip(
-        registration.items, refunds.with_rest_kept(registration, promised=0), strict=True
-    )
-    undecided_minor = sum(
-        after.kept_minor or 0 for before, after in tickets_before_and_after if after is not before
-    )
+    undecided_minor = refunds.undecided_minor(registration)
     undecided = Counter(dict(take_in_order(undecided_minor, (excess - must_refund).items())))
     return undecided, excess - undecided
 

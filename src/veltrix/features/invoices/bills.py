@@ -5,8 +5,8 @@ For example, Ada orders three occurrences of a workshop at €20 each. Her order
 occurrence for free, she is charged €40 and the invoice is outdated. An issued invoice never changes, so
 `Bill.command` cancels it with a credit note and issues a new one.
 
-The "old rules", versions 10 and earlier of the business rules, computed charges differently and moved a
-transferred ticket's invoice line to the recipient's registration. Their invoices still exist.
+A stored invoice may have been computed without accounts, and its lines of transferred tickets may have been
+"split off" to the recipient's registration. `features/history/invoices.py` reads such invoices.
 """
 
 from __future__ import annotations
@@ -51,7 +51,12 @@ from veltrix.domain.rules.billing import (
 )
 from veltrix.domain.rules.invoices import is_billable
 from veltrix.domain.values import replace
-from veltrix.features.invoices import bills_legacy
+from veltrix.features.history.invoices import (
+    charges_by_part,
+    charges_to_repeat,
+    corrected_tickets,
+    split_off_tickets,
+)
 from veltrix.features.invoices.content import invoice_request_deadline_ms
 from veltrix.features.invoices.order_parts import OrderFinder, OrderParts, Part
 from veltrix.formats.formatting.formats import local_day
@@ -79,16 +84,16 @@ class Bill:
         """Whether an invoice was requested at checkout (`invoice_wish`) and is not issued yet."""
         self.is_withheld = bool(self.registration.invoice_wish and self.registration.invoice_wish.withheld)
         """Whether the requested invoice is held back until the buyer asks again (`InvoiceWish.withheld`)."""
-        self._split_off_tickets = bills_legacy.split_off_tickets(parts)
-        """The numbers of the tickets whose lines the old rules moved to another registration."""
+        self._split_off_tickets = split_off_tickets(parts)
+        """The numbers of the tickets whose lines were moved to another registration."""
         # The language affects only the lines' titles, so any language serves for comparing amounts.
         billing_charges, self._other_charges = self._compute_charges(LANGUAGES[0])
         self._charges = billing_charges.plus(self._other_charges)
         self.lines = self._charges.lines
         """The current charges of all parts, as invoice lines."""
         self.paid_minor = self._charges.paid_minor
-        self._legacy_transferred_charges = bills_legacy.charges_to_repeat(self.invoice, parts)
-        self.total_minor = total_of((*self.lines, *self._legacy_transferred_charges.lines))
+        self._split_off_charges = charges_to_repeat(self.invoice, parts)
+        self.total_minor = total_of((*self.lines, *self._split_off_charges.lines))
 
     @property
     def is_unpaid(self) -> bool:
@@ -128,15 +133,13 @@ class Bill:
     def is_outdated(self) -> bool:
         """Return whether the invoice needs a correction.
 
-        An invoice that was correct under the old rules stays valid until one of the registrations changes.
+        An invoice that was computed without accounts stays valid until one of the registrations changes.
         """
         if not self.documents or self.parts.is_incomplete:
             return False
-        # A registration gets its `account` with its first change under the new rules.
+        # A registration without an `account` gets one with its next change.
         if all(part.registration.account is UNSET for part in self.all_parts):
-            billing_charges, others = self._combine(
-                bills_legacy.charges_by_part(self.order, self.parts, LANGUAGES[0])
-            )
+            billing_charges, others = self._combine(charges_by_part(self.order, self.parts, LANGUAGES[0]))
             if not self._differs(billing_charges.plus(others)):
                 return False
         return self._differs(self._charges)
@@ -279,17 +282,17 @@ class Bill:
     def reissue_command(self, prefix: str, language: str, payload: EncryptedPayload) -> IssueInvoice:
         """Build the command for an invoice with a new recipient or address.
 
-        Unlike `command`, it repeats the lines of tickets that were transferred under the old rules.
+        Unlike `command`, it repeats the lines that were split off.
         """
         command = self.command(prefix, language, payload)
-        repeated = self._legacy_transferred_charges.lines
-        others_paid_minor = (command.others_paid_minor or 0) + self._legacy_transferred_charges.paid_minor
+        repeated = self._split_off_charges.lines
+        others_paid_minor = (command.others_paid_minor or 0) + self._split_off_charges.paid_minor
         return replace(
             command,
             others=(*repeated, *(command.others or ())) or UNSET,
             others_paid_minor=others_paid_minor or UNSET,
             # The transferred tickets for which another registration has already issued a credit note.
-            elsewhere=tuple(sorted(bills_legacy.corrected_tickets(self.parts))) or UNSET,
+            elsewhere=tuple(sorted(corrected_tickets(self.parts))) or UNSET,
         )
 
     def _differs(self, charged: InvoiceCharges, types_by_rate: Collection[str] = ()) -> bool:

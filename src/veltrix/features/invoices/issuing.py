@@ -36,7 +36,7 @@ from veltrix.domain.orders.registration import (
 )
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.statement import order_statement
-from veltrix.features.invoices import bills_legacy
+from veltrix.features.history.invoices import split_off_corrections
 from veltrix.features.invoices.bills import Bill, orders_of
 from veltrix.features.invoices.branding import current_invoice_branding
 from veltrix.features.invoices.content import (
@@ -175,10 +175,10 @@ class InvoiceService:
                     sample, await self.current_texts(bill), bill.registration, bill.cached_event.event
                 )
             ]
-        stored = [(bill.parts.billing, invoice) for invoice in bill.documents]
-        # Older releases split an invoice when a ticket was transferred. The recipient's registration then
+        # A stored invoice may have been split by a ticket's transfer. The recipient's registration then
         # stores its share, marked as `received`, and any later corrections of that share.
-        stored += bills_legacy.split_off_corrections(bill.order, bill.parts)
+        corrections = split_off_corrections(bill.order, bill.parts)
+        stored = [*((bill.parts.billing, invoice) for invoice in bill.documents), *corrections]
         registrations = {part.registration.id: part.registration for part, _ in stored}
         texts = await read_texts(self._ports.vault, list(registrations.values()))
         texts_by_number = {

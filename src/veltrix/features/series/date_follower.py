@@ -15,8 +15,6 @@ from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.features.series.passes.sync import PassSaleSync, endless_sale_end, is_pause
 from veltrix.features.series.records import Series, SeriesStore
 from veltrix.foundation.jobs.reactions import Reaction, ReactionName, ReactionStore
-from veltrix.foundation.records.fact_reader import Throttle
-from veltrix.ports.paging import fact_pages
 
 _LONGEST_MONTH_MS: Final = 31 * limits.DAY_MS
 
@@ -42,13 +40,6 @@ class DateFollower:
         self._store = store
         self._pass_sync = pass_sync
         self.reaction = Reaction(ReactionName.SERIES, reactions, _change_of, self._follow)
-
-    async def follow_history(self, pause: Throttle) -> None:
-        """React to all past facts, because a process of release 1.1.0 drops what it does not know."""
-        for head in await self._queries.heads():
-            async for page in fact_pages(self._queries, head.partition):
-                await self.reaction.react_or_postpone(page)
-                await pause()
 
     async def _follow(self, organizer: str, change: _Change) -> None:
         view = await self._queries.event(change.event)

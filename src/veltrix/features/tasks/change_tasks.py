@@ -11,11 +11,11 @@ from veltrix.domain.codes import has_inactive_batches
 from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.passes import valid_until_ms, visits_left
-from veltrix.features.invoices.vat_repair import VatRepair
 from veltrix.features.messaging.message_schemas import MISSED, Message
 from veltrix.features.series.records import SeriesStore
 from veltrix.features.tasks.kinds import Task, TaskKind
-from veltrix.features.tasks.unseen_consents import AffectedSeries
+from veltrix.features.upgrades.unseen_consents import AffectedSeries
+from veltrix.features.upgrades.vat_repair import VatRepair
 from veltrix.foundation.records.store import RecordStore
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports

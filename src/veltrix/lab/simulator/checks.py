@@ -33,7 +33,7 @@ from veltrix.domain.facts import OVERTAKINGS, FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id, split_arrival
 from veltrix.domain.orders.registration import Registration, Source
 from veltrix.domain.outcomes import Decision
-from veltrix.features.journal.rebookings_legacy import LegacyRebookings
+from veltrix.features.history.rebookings import RebookingJobFinder
 from veltrix.formats.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.formats.encoding.wire import decode_command
 from veltrix.foundation.commands.event_cache import PUBLIC_CREDENTIAL, REGISTER_ROUTE
@@ -404,7 +404,7 @@ async def _audit_journal(cluster: Cluster) -> JournalReport:
     shop = cluster.shop
     store = MemoryJournal() if shop is None else shop.stored_journal
     documents = MemoryDocuments() if shop is None else shop.stored_documents
-    rebookings = LegacyRebookings(documents, Signer(SECRET), cluster.chance.of("audit"))
+    rebookings = RebookingJobFinder(documents, Signer(SECRET), cluster.chance.of("audit"))
     journal_audit = JournalAudit(cluster.engines.ledger, cluster.partitions, store, documents, rebookings)
     return await journal_audit.run(cluster.clock.now_ms(), lambda done, total: None)
 

@@ -156,7 +156,7 @@ class RegistrationService:
             "invoice-reviews": base.billing.reconciler.work.run(),
             "cancelled-events": base.billing.cancelled_events.work.run(),
             "vat-corrections": base.billing.vat_corrections.work.run(),
-            "series-repair": features.repairs.series.work.run(),
+            "series-repair": features.repairs.series.runner.work.run(),
             "consent-check": features.repairs.unseen_consents.runner.work.run(),
             "vat-repair": features.repairs.vat.runner.work.run(),
             "postponement-repair": features.repairs.postponements.runner.work.run(),

@@ -15,7 +15,7 @@ from tests.support.invoices.business import (
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import recorded_shop
 from tests.support.platform import notices_of, running_platform
-from veltrix.features.invoices.vat_repair import VatRepair
+from veltrix.features.upgrades.vat_repair import VatRepair
 from veltrix.ops.audit import audit
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.queries import Filter

@@ -16,10 +16,10 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.history.accounts import is_converted
+from veltrix.domain.history.split_payments import possible_amounts
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.statement import PaymentLine, payable_minor
-from veltrix.features.payments.bank.booking_payments_legacy import possible_amounts
 from veltrix.features.registrations.booked_occurrences import BookedOccurrence, OrderOccurrences
 from veltrix.features.series.bookings.booking_actions import BookingActions, SharedPayment, all_cancelled
 from veltrix.ports.access import ApiKey
@@ -92,16 +92,15 @@ def manual_payment_amounts(order: OrderOccurrences, referenced: BookedOccurrence
     occurrences = {
         occurrence.registration.id: occurrence for occurrence in (referenced, *order.held, *order.transferred)
     }
-    amounts, legacy_shares = Counter[str](), list[PaymentLine]()
+    amounts, unlinked_shares = Counter[str](), list[tuple[int, int]]()
     for occurrence in occurrences.values():
         for line in filter(_is_manual, occurrence.statement.payments):
-            # `is_converted` detects shares recorded by older releases. They have no common payment id, so
-            # their totals must be guessed.
+            # Converted shares have no common payment id, so their totals must be guessed.
             if len(occurrences) > 1 and is_converted(occurrence.registration, line.payment):
-                legacy_shares.append(line)
+                unlinked_shares.append((line.payment.at_ms, line.held_minor))
             else:
                 amounts[line.payment.id] += line.held_minor  # the part that was not refunded
-    return {*amounts.values(), *possible_amounts(legacy_shares)}
+    return {*amounts.values(), *possible_amounts(unlinked_shares)}
 
 
 def _due_on_other_registrations(order: OrderOccurrences, registration: Registration) -> dict[str, int]:

@@ -3,49 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import Any
 
-from veltrix.domain.facts import NumberedFact
 from veltrix.features.payments.online.reactions import PaymentReactions
 from veltrix.features.privacy.consent_withdrawals import ConsentWithdrawals
-from veltrix.foundation.jobs.reactions import Reaction, ReactionName
+from veltrix.features.upgrades.adoptions import Adoptions
+from veltrix.foundation.jobs.reactions import Reaction
 from veltrix.pages.site.event.preloading import EventPreloader
 from veltrix.services.registration.fact_follower import FactFollower
 from veltrix.services.registration.wiring.features import Features
 from veltrix.services.registration.wiring.foundation import Foundation
 
 
-class _Adoption(NamedTuple):
-    """A partition's change to a new version of the rules."""
-
-    rules_version: int
-    seq: int
-    command: str
-
-
-def _adoption_in(numbered: NumberedFact) -> _Adoption | None:
-    version = numbered.fact.rules_version
-    return _Adoption(version, numbered.seq, numbered.command) if version else None
-
-
 def all_reactions(base: Foundation, features: Features) -> list[Reaction[Any]]:
     """List the reactions. Work that must follow a fact belongs here, and not among the listeners."""
     payments = PaymentReactions(base.stores.reactions, features.online_payments, base.stores.unaccounted)
-
-    async def resume_under_new_rules(_organizer: str, adoption: _Adoption) -> None:
-        """Schedule repairs and postponed work after a partition has adopted a new version of the rules."""
-        repairs = features.repairs
-        if adoption.seq > 1:  # a new partition has nothing to repair
-            for repair in (
-                repairs.vat.runner,
-                repairs.postponements.runner,
-                repairs.series,
-                repairs.unseen_consents.runner,
-            ):
-                await repair.schedule(adoption.rules_version, adoption.command)
-        await payments.check_failures()
-        await features.bank_refunds.files.schedule_unreserved_files()
-
+    postponed_work = (payments.check_failures, features.bank_refunds.files.schedule_unreserved_files)
     return [
         payments.refunds,
         payments.lost_checkouts,
@@ -59,7 +32,7 @@ def all_reactions(base: Foundation, features: Features) -> list[Reaction[Any]]:
         base.billing.cancelled_events.reaction,
         base.billing.vat_corrections.reaction,
         features.tasks.order_mails.reaction,
-        Reaction(ReactionName.NEW_RULES, base.stores.reactions, _adoption_in, resume_under_new_rules),
+        Adoptions(base.stores.reactions, features.repairs.runners, postponed_work).reaction,
     ]
 
 

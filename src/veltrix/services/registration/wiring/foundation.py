@@ -16,6 +16,7 @@ from veltrix.features.door.access import DoorDevices
 from veltrix.features.followers.sale_alerts import SaleAlertStore
 from veltrix.features.followers.settings import FollowSettingsStore
 from veltrix.features.followers.store import FollowerStore
+from veltrix.features.history.rebookings import RebookingJobFinder
 from veltrix.features.invitations.store import InvitationStore
 from veltrix.features.invoices.bills import Bills
 from veltrix.features.invoices.cancelled_events import CancelledEvents
@@ -26,7 +27,6 @@ from veltrix.features.invoices.vat_corrections import VatCorrections
 from veltrix.features.journal.balance import BalanceCheck
 from veltrix.features.journal.conversion import FactConverter
 from veltrix.features.journal.journal import Journal
-from veltrix.features.journal.rebookings_legacy import LegacyRebookings
 from veltrix.features.memberships.checks import MembershipChecks
 from veltrix.features.memberships.store import MembershipStore
 from veltrix.features.memberships.tokens import ProofTokens
@@ -323,7 +323,7 @@ class Foundation:
 
     def _build_journal(self) -> Journal:
         ports = self.ports
-        rebookings = LegacyRebookings(ports.documents, self.signer, ports.entropy)
+        rebookings = RebookingJobFinder(ports.documents, self.signer, ports.entropy)
         return Journal(
             ports.journal,
             ports.queries,

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from veltrix.features.invoices.postponement_repair import PostponementRepair
-from veltrix.features.invoices.update_repairs import UpdateRepair
-from veltrix.features.invoices.vat_repair import VatRepair
-from veltrix.features.organizers.code_repairs import CodeRepairs
 from veltrix.features.series.date_follower import DateFollower
-from veltrix.features.tasks.unseen_consents import UnseenConsents
+from veltrix.features.upgrades.code_repairs import CodeRepairs
+from veltrix.features.upgrades.postponement_repair import PostponementRepair
+from veltrix.features.upgrades.series_repair import SeriesRepair
+from veltrix.features.upgrades.unseen_consents import UnseenConsents
+from veltrix.features.upgrades.vat_repair import VatRepair
 from veltrix.foundation.jobs.runner import JobRunner
-from veltrix.foundation.jobs.stalls import WorkKind
-from veltrix.foundation.records.store import RecordStore
 from veltrix.services.registration.wiring.foundation import Foundation
 
 
@@ -39,11 +37,12 @@ class RepairParts:
         self.unseen_consents = UnseenConsents(
             base.ports, base.signer, base.stores.series, base.stores.retries, jobs.create_throttle
         )
-        self.series = UpdateRepair(
-            WorkKind.SERIES_REPAIR,
-            RecordStore(base.ports.documents, base.signer, base.ports.entropy, "series_repair", int),
-            follower.follow_history,
-            base.ports,
-            base.stores.retries,
-            jobs.create_throttle,
+        self.series = SeriesRepair(
+            base.ports, base.signer, follower, base.stores.retries, jobs.create_throttle
+        )
+        self.runners = (
+            self.vat.runner,
+            self.postponements.runner,
+            self.series.runner,
+            self.unseen_consents.runner,
         )

@@ -16,8 +16,9 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.events.questions import YES_OR_NO, Question
-from veltrix.features.invoices.update_repairs import UpdateRepair
 from veltrix.features.series.records import SeriesStore
+from veltrix.features.upgrades.runner import UpdateRepair
+from veltrix.features.upgrades.versions import ASKS_EACH_WORDING
 from veltrix.formats.encoding.encryption import PersonalData
 from veltrix.foundation.jobs.due_work import Retries
 from veltrix.foundation.jobs.stalls import WorkKind
@@ -56,7 +57,7 @@ class UnseenConsents:
             ports,
             retries,
             create_throttle,
-            since=16,
+            ASKS_EACH_WORDING,
         )
 
     async def _check(self, pause: Throttle) -> None:

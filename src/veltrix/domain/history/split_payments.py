@@ -10,20 +10,21 @@ from collections.abc import Iterable
 from itertools import accumulate, combinations
 from typing import Final
 
-from veltrix.domain.statement import PaymentLine
-
 _MAX_SHARE_GAP_MS: Final = 60_000
 
 
-def possible_amounts(shares: Iterable[PaymentLine]) -> set[int]:
-    """Return the sum of every run of consecutive shares that were recorded at most a minute apart."""
+def possible_amounts(shares: Iterable[tuple[int, int]]) -> set[int]:
+    """Return the sum of every run of consecutive shares that were recorded at most a minute apart.
+
+    A share is a pair of its time and its amount.
+    """
     runs = list[list[int]]()
     last_ms = 0
-    for share in sorted(shares, key=lambda share: share.payment.at_ms):
-        if not runs or share.payment.at_ms - last_ms > _MAX_SHARE_GAP_MS:
+    for at_ms, amount_minor in sorted(shares, key=lambda share: share[0]):
+        if not runs or at_ms - last_ms > _MAX_SHARE_GAP_MS:
             runs.append([])
-        runs[-1].append(share.held_minor)
-        last_ms = share.payment.at_ms
+        runs[-1].append(amount_minor)
+        last_ms = at_ms
     # Any part of a run may be one payment, whose amount is the difference of two running totals. The shares
     # 10 and 20 have the running totals 0, 10 and 30, which give the amounts 10, 20 and 30.
     return {

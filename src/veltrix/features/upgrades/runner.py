@@ -39,7 +39,7 @@ class UpdateRepair:
         ports: Ports,
         retries: Retries,
         create_throttle: Callable[[], Throttle],
-        since: int = 15,
+        since: int,
     ) -> None:
         self._since = since
         self._queries = ports.queries
@@ -49,19 +49,12 @@ class UpdateRepair:
         self._create_throttle = create_throttle
         self.work = DueWork(kind, requests, self._step, retries)
 
-    async def schedule(self, rules_version: int, command: str) -> None:
-        """Request the repair if, by adopting this version with `command`, a partition has left the old rules.
-
-        A partition can skip versions, so only the command's decision tells which rules it had before.
-        """
-        if rules_version < self._since:
-            return
-        decided = await self._queries.decision(command)
-        if decided is not None and decided[0].rules_version >= self._since:
-            return
-        now_ms = self._clock.now_ms()
-        await self._requests.update(_NO_ORGANIZER, "all", lambda _: rules_version, now_ms, due_ms=now_ms)
-        self.work.wake()
+    async def schedule(self, former_version: int, new_version: int) -> None:
+        """Request the repair if a partition has left the faulty rules by this change of version."""
+        if former_version < self._since <= new_version:
+            now_ms = self._clock.now_ms()
+            await self._requests.update(_NO_ORGANIZER, "all", lambda _: new_version, now_ms, due_ms=now_ms)
+            self.work.wake()
 
     async def _step(self, record: Record[int]) -> None:
         throttle = self._create_throttle()
@@ -76,10 +69,10 @@ class UpdateRepair:
                 record = renewed
 
         await self._queries.sync_reads()  # a former database primary may lack the newest facts
-        versions = {head.rules_version for head in await self._queries.heads()}
+        # A partition that has facts and still has the faulty rules requests the repair again once it updates.
+        heads = await self._queries.heads()
+        must_wait = any(head.rules_version < self._since and head.next_seq > 1 for head in heads)
         with suppress(_LeaseLost):
-            # A partition that still has the faulty release's rules requests the repair again once it updates.
-            faulty_version = self._since - 1
-            if faulty_version not in versions:
+            if not must_wait:
                 await self._repair(pause)
             await self._requests.change(record, record.value, due_ms=_NEVER)

@@ -1,4 +1,4 @@
-"""Background work that repairs the VAT that release 1.1.0 lost (`domain/money/lost_vat.py`).
+"""Background work that repairs the VAT that release 1.1.0 lost (`vat_reconstruction.py`).
 
 The repair restores each affected event's history, corrects the charges, and lists the wrong invoices.
 """
@@ -16,13 +16,14 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import partition_of
-from veltrix.domain.money.lost_vat import VatReconstruction
-from veltrix.domain.money.lost_vat_survey import VatSurvey
 from veltrix.domain.outcomes import Refusal
 from veltrix.features.invoices.bills import orders_of
 from veltrix.features.invoices.reconciler import InvoiceReconciler
-from veltrix.features.invoices.update_repairs import UpdateRepair
-from veltrix.features.invoices.wrong_invoices import WrongInvoices
+from veltrix.features.upgrades.runner import UpdateRepair
+from veltrix.features.upgrades.vat_reconstruction import VatReconstruction
+from veltrix.features.upgrades.vat_survey import VatSurvey
+from veltrix.features.upgrades.versions import STORES_VAT_HISTORY
+from veltrix.features.upgrades.wrong_invoices import WrongInvoices
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.jobs.due_work import Retries
 from veltrix.foundation.jobs.stalls import WorkKind
@@ -71,7 +72,7 @@ class VatRepair:
         self.results = RecordStore(ports.documents, signer, ports.entropy, "repaired_vat", RepairedVat)
         """The results by event id. A task shows each until it expires."""
         self.runner = UpdateRepair(
-            WorkKind.VAT_REPAIR, requests, self._repair, ports, retries, create_throttle
+            WorkKind.VAT_REPAIR, requests, self._repair, ports, retries, create_throttle, STORES_VAT_HISTORY
         )
 
     async def _repair(self, pause: Throttle) -> None:

@@ -1,4 +1,4 @@
-"""The first pass of the repair of VAT histories that release 1.1.0 lost. `lost_vat.py` is the second pass.
+"""The first pass of the repair of VAT histories that release 1.1.0 lost, before `vat_reconstruction.py`.
 
 An event's VAT history records whether a change of VAT was a correction, which also applies to tickets already
 sold, or only for later sales. The survey reads all facts (the ledger's record of changes) to find the events
@@ -20,7 +20,7 @@ from typing import NamedTuple
 from veltrix.domain.accounts.account import Pot, Rates, TicketCharge
 from veltrix.domain.events.event import Event, SeriesAnnouncement, VatHistory
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.rules_versions import Since
+from veltrix.features.upgrades.versions import STORES_VAT_HISTORY
 
 TicketKey = tuple[str, int]
 """A ticket's type and position among those of that type. Both stay the same in another registration."""
@@ -59,7 +59,7 @@ class VatSurvey:
     def read(self, numbered: NumberedFact) -> None:
         fact = numbered.fact
         order = fact.registration
-        if (fact.rules_version or 0) >= Since.STORED_VAT:
+        if (fact.rules_version or 0) >= STORES_VAT_HISTORY:
             self._storing_partitions.add(numbered.partition)
         elif order and order.account and order.account.rebooked:
             self.departures[order.id] = rates_by_key(order.account.rebooked.charges)

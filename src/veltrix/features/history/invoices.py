@@ -1,7 +1,7 @@
 """Computes invoice lines as versions 10 and earlier of the business rules (the "old rules") did.
 
-`bills.py` needs this for old data, and for events that still run on such a version. An order can span several
-registrations, its `parts`. One of them, the billing registration, stores the invoice.
+Their invoices stay valid, and may need corrections. An order can span several registrations, its `parts`. One
+of them, the billing registration, stores the invoice.
 
 For example, Ada has an invoice for tickets 1 and 2, and transfers ticket 2 to Bob. The old rules "split off"
 its line: they stored a copy, marked `received`, as the first document of Bob's new registration. If ticket 2
@@ -10,7 +10,8 @@ is cancelled later, Bob's registration issues the credit note to Ada.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Protocol
 
 from msgspec import UNSET
 
@@ -27,7 +28,25 @@ from veltrix.domain.orders.registration import Invoice, Registration
 from veltrix.domain.rules.billing import invoices_of, open_invoice
 from veltrix.domain.rules.lookup import payment_of
 from veltrix.domain.values import replace
-from veltrix.features.invoices.order_parts import OrderParts, Part
+from veltrix.foundation.commands.event_cache import CachedEvent
+
+
+class Part(Protocol):
+    """A registration of an order. `numbers` maps its ticket numbers to those on the invoice."""
+
+    @property
+    def registration(self) -> Registration: ...
+    @property
+    def cached_event(self) -> CachedEvent: ...
+    @property
+    def numbers(self) -> Mapping[int, int]: ...
+
+
+class OrderParts(Protocol):
+    @property
+    def billing(self) -> Part: ...
+    @property
+    def others(self) -> Sequence[Part]: ...
 
 
 def charges_by_part(order: str, parts: OrderParts, language: str) -> list[InvoiceCharges]:

@@ -32,7 +32,7 @@ _REBOOKING_RECORD_BEFORE_MS: Final = 7 * 86_400_000  # the search window before 
 _REBOOKING_RECORD_AFTER_MS: Final = 3_600_000  # the search window after it, because clocks differ
 
 
-class LegacyRebookings:
+class RebookingJobFinder:
     def __init__(self, documents: Documents, signer: Signer, entropy: Entropy) -> None:
         self._records = rebooking_records(documents, signer, entropy)
 

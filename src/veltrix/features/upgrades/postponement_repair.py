@@ -14,7 +14,8 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.features.invoices.content import invoice_request_deadline_ms
-from veltrix.features.invoices.update_repairs import UpdateRepair
+from veltrix.features.upgrades.runner import UpdateRepair
+from veltrix.features.upgrades.versions import KEEPS_POSTPONEMENTS
 from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.jobs.due_work import Retries
 from veltrix.foundation.jobs.stalls import WorkKind
@@ -41,7 +42,13 @@ class PostponementRepair:
         self._commands = system_commands
         requests = RecordStore(ports.documents, signer, ports.entropy, "postponement_repair", int)
         self.runner = UpdateRepair(
-            WorkKind.POSTPONEMENT_REPAIR, requests, self._repair, ports, retries, create_throttle
+            WorkKind.POSTPONEMENT_REPAIR,
+            requests,
+            self._repair,
+            ports,
+            retries,
+            create_throttle,
+            KEEPS_POSTPONEMENTS,
         )
 
     async def _repair(self, pause: Throttle) -> None:

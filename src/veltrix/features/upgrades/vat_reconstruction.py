@@ -1,4 +1,4 @@
-"""The second pass of the repair of VAT histories that release 1.1.0 lost; see `lost_vat_survey.py`.
+"""The second pass of the repair of VAT histories that release 1.1.0 lost; see `vat_survey.py`.
 
 `Event.vat` records which sold tickets keep an earlier VAT rate. Release 1.1.0 did not store it, so after a
 restart, the next change of an order gave its tickets the current rates. The facts (the ledger's record of
@@ -6,7 +6,7 @@ changes) still show each change of VAT with the organizer's choice, and the rate
 first charged. `VatReconstruction` replays them to find the rates that each sale should have.
 
 A split is the division of a price among VAT rates. The replay also restores the splits that a correction
-changed in 1.1.0 (`Fix.VAT_KEEPS_SPLIT`).
+changed in 1.1.0.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from veltrix.domain.commands import RestoreVat, SettleAccount
 from veltrix.domain.events.event import Event, EventStatus, TicketType, VatHistory
 from veltrix.domain.facts import VAT_RESTORED, FactKind, NumberedFact
 from veltrix.domain.money.allocation import rates_of
-from veltrix.domain.money.invoicing import tax_in
-from veltrix.domain.money.lost_vat_survey import TicketKey, VatSurvey, charges_by_key, rates_by_key
+from veltrix.domain.money.invoicing import tax_in, transferred_ticket_numbers
 from veltrix.domain.money.vat import history_after, type_as_sold, with_corrected_rates, with_rates
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.values import replace
+from veltrix.features.upgrades.vat_survey import TicketKey, VatSurvey, charges_by_key, rates_by_key
 
 
 @dataclass(slots=True)
@@ -150,7 +150,7 @@ class VatReconstruction:
             rates = _rates_on_arrival(account, self._survey.departures.get(account.origin, {}))
         right = with_corrected_rates(self.event, with_rates(account, rates))
         self._sales[registration.id] = _Sale(registration.version, registration.is_test_mode, account, right)
-        transferred_numbers = {ticket.number for ticket in registration.items if ticket.passed_on}
+        transferred_numbers = transferred_ticket_numbers(registration)
         self._transferred = rates_by_key(
             charge for charge in earlier.charges if charge.ticket_number in transferred_numbers
         )

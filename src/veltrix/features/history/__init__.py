@@ -1,0 +1,3 @@
+"""Reads the immutable history of earlier releases, where `domain/history` cannot because it needs more than
+the domain.
+"""
