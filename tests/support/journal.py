@@ -6,23 +6,28 @@ is a plain list.
 
 from __future__ import annotations
 
+import lzma
 from types import SimpleNamespace
+
+import msgspec
 
 from tests.support.domain.conference import TRANSFER
 from tests.support.domain.partition import ORGANIZER, event_spec, make_ticket_type, partition_with_rules
+from tests.support.released.snapshots import SNAPSHOTS
 from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain.accounts.account import MoneySource
-from veltrix.domain.commands import Actor, AdoptRules, RecordPayment
+from veltrix.domain.commands import RecordPayment
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import PaymentTerms
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import PaymentMethod
+from veltrix.domain.state import evolve
 from veltrix.features.history.rebookings import RebookingJobFinder
 from veltrix.features.journal.balance import BalanceCheck
 from veltrix.features.journal.conversion import FactConverter
 from veltrix.features.journal.journal import Journal
+from veltrix.formats.encoding.wire import decode_fact
 from veltrix.foundation.web.meters import NoMeters
 from veltrix.ops.journal_audit import JournalAudit
 from veltrix.ports.journal import RowFilter
@@ -79,12 +84,19 @@ async def platform_journal_problems(platform):
     return (await audit.run(platform.clock.now_ms(), lambda done, total: None)).problems
 
 
+def recorded_sales() -> dict[str, list[NumberedFact]]:
+    """Return the facts of sales that predate the journal. Rules 10 decided, unless a test says otherwise."""
+    content = lzma.decompress((SNAPSHOTS / "journal" / "facts-of-sales.json.xz").read_bytes())
+    sales = msgspec.json.decode(content, type=dict[str, list[msgspec.Raw]])
+    return {name: [decode_fact(bytes(fact)) for fact in facts] for name, facts in sales.items()}
+
+
 class Sale:
     """An event with a ticket for 100.00 at 19 % VAT and a free one, whose facts go to `ledger`."""
 
-    def __init__(self, rules: int = NEWEST_RULES):
-        """Create the event under this version of the business rules."""
-        self.partition = partition_with_rules(rules)
+    def __init__(self, recorded: str = ""):
+        """Create the event, or continue the named sale, whose facts earlier rules have left."""
+        self.partition = partition_with_rules()
         self.ledger = FactList()
         judge = self.partition.judge
 
@@ -108,9 +120,25 @@ class Sale:
             return judgement
 
         self.partition.judge = judge_and_record
+        self.event = self._continue(recorded_sales()[recorded]) if recorded else self._create_event()
+
+    def _create_event(self):
         ticket_types = make_ticket_type("std", price_minor=10_000, tax_bp=1_900), make_ticket_type("free")
         terms = PaymentTerms(at_door=True, transfer=TRANSFER)
-        self.event = self.partition.create(event_spec(500, ticket_types=ticket_types, payment=terms))
+        return self.partition.create(event_spec(500, ticket_types=ticket_types, payment=terms))
+
+    def _continue(self, facts):
+        partition = self.partition
+        for numbered in facts:
+            evolve(partition.state, numbered.fact)
+        self.ledger.all += facts
+        partition.now_ms = facts[-1].log_time_ms
+        partition.state.next_offset = partition.envelope_count = len(facts)
+        return facts[0].fact.event
+
+    def registrations(self):
+        """Return the ids of all registrations, the oldest first."""
+        return list(self.partition.state.events[self.event].registrations)
 
     def submit(self, command, **options):
         decision = self.partition.submit(command, self.event, **options).decision
@@ -125,9 +153,6 @@ class Sale:
         self.submit(
             RecordPayment(registration, person, amount_minor, reference, MoneySource.TRANSFER, **fields)
         )
-
-    def adopt_newest_rules(self):
-        self.partition.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
 
     async def rows(self):
         """Assert that the audit passes, and return the charges and entries so far."""

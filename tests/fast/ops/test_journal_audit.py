@@ -11,7 +11,7 @@ from tests.support.domain.partition import ORGANIZER
 from tests.support.journal import Sale, all_rows, audit_problems, create_journal, no_rebookings
 from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.domain.commands import Actor, JoinOccurrence, LeaveOccurrence
-from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
 from veltrix.domain.values import replace
 from veltrix.ops.audit import AuditReport
 from veltrix.ops.findings import State
@@ -116,18 +116,14 @@ async def test_a_rebooking_that_ends_during_the_audit_is_not_stuck():
 
 
 def test_doctor_reports_pinned_or_unadopted_rules_version():
-    """`judge_rules` takes the configured and the active version.
-
-    Its message lists the features that are held back.
-    """
-    pinned = judge_rules(10, 10, clustered=True)
+    """`judge_rules` takes the configured and the active version."""
+    pinned = judge_rules(BASE_RULES, BASE_RULES, clustered=True)
     assert pinned.state is State.WARNING
     assert pinned.said.startswith(
-        f"processing.rules_version is pinned at 10, which holds back rules {NEWEST_RULES}: "
+        f"processing.rules_version is pinned at {BASE_RULES}, which holds back rules {NEWEST_RULES}: "
     )
     assert pinned.remedy.endswith(f"settings set processing.rules_version={NEWEST_RULES}")
-    assert "tracked until they arrive" in pinned.said
-    at_11 = judge_rules(11, 11, clustered=True).said
-    assert "exact partial refunds" in at_11 and "tracked until they arrive" not in at_11
-    assert "still decides by rules 10" in judge_rules(NEWEST_RULES, 10, clustered=True).said
-    assert judge_rules(10, NEWEST_RULES, clustered=False).state is State.OK
+    assert (
+        f"still decides by rules {BASE_RULES}" in judge_rules(NEWEST_RULES, BASE_RULES, clustered=True).said
+    )
+    assert judge_rules(BASE_RULES, NEWEST_RULES, clustered=False).state is State.OK

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from contextlib import asynccontextmanager
 
 from tests.support.payments.transfers import order_by_transfer
+from tests.support.platform import running_platform
 
 IBAN, OTHER_IBAN = "DE89370400440532013000", "FR1420041010050500013M02606"
 STATEMENT = """Date,Amount,Payer,Payer IBAN,Purpose
@@ -99,3 +101,11 @@ class RefundFileClient:
         """Return the amount due."""
         body = (await self.platform.organizer.get(f"/v1/registrations/{registration['id']}")).json()
         return body["registration"]["payment"]["due_minor"]
+
+
+@asynccontextmanager
+async def recorded_refunds(snapshot):
+    """Run a platform on a snapshot. Yield the client of the recorded event, and the recorded values."""
+    async with running_platform(snapshot=snapshot) as platform:
+        await platform.wait_for_rules_adoption()
+        yield RefundFileClient(platform, platform.recorded["event"]), platform.recorded

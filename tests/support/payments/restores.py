@@ -65,9 +65,9 @@ class Buyer:
     provider's page.
     """
 
-    def __init__(self, registration, link):
+    def __init__(self, registration, link, payment="", page=""):
         self.id, self.link = registration, link
-        self.payment = self.page = ""
+        self.payment, self.page = payment, page
 
 
 class RestoredShop:
@@ -224,6 +224,10 @@ class RestoredShop:
         for name, attributes in state.items():
             vars(getattr(self.platform, name)).update(attributes)
         serializing(self.platform.ledger)  # the copied `commit` writes to the former ledger
+
+    def recorded_buyer(self, name):
+        buyer = self.recorded["buyers"][name]
+        return Buyer(buyer["id"], buyer["link"], buyer["payment"], buyer["page"])
 
     async def order(self, name, tickets=1):
         return Buyer(*await create_held_order(self.platform, self.event, name, tickets))

@@ -34,6 +34,15 @@ async def online_shop(partitions=1, rules_version=NEWEST_RULES, **changes):
         yield platform, provider, await platform.open_event(**(ONLINE_PAYMENT | changes))
 
 
+@asynccontextmanager
+async def recorded_online_shop(snapshot):
+    """Yield a platform that has started on a snapshot, and its simulated provider."""
+    provider = SimulatedProvider()
+    async with running_platform(snapshot=snapshot, payment_providers={"stripe": provider}) as platform:
+        await platform.wait_for_rules_adoption()
+        yield platform, provider
+
+
 async def create_held_order(platform, event, name="Ada", tickets=1, ticket_type="std"):
     """Create an unpaid registration, and return its id and link."""
     body = (await platform.register(event, order_body(name, tickets, ticket_type))).json()

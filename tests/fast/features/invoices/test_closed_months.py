@@ -2,7 +2,7 @@
 
 Exporting a past month closes it: its figures are then fixed, and later changes count in an open month. A
 ticket costs €40 including 19% VAT. Requests use cents, the workbook shows euros, and a negative payment is a
-refund. Some tests also run under version 10 of the business rules, which recorded payments in less detail.
+refund.
 """
 
 import asyncio
@@ -10,6 +10,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import date
 
+import msgspec
 import pytest
 
 from tests.support.invoices.business import ADDRESS, BANK, SELLER, request_invoice, workbook_rows
@@ -33,7 +34,6 @@ from veltrix.features.payments.online.books.statements import ProviderStatements
 pytestmark = pytest.mark.extended
 
 FEBRUARY, MARCH, APRIL = "2031-02", "2031-03", "2031-04"
-WITH_RULES_10_AND_NEWEST = pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 # Columns of the payments sheet. The amount is the last column of every sheet.
 DAY, EVENT_TITLE, PAYER, REFERENCE, AMOUNT = 0, 1, 2, 5, -1
 BOB = {"name": "Bob", "email": "bob@example.org"}
@@ -113,8 +113,8 @@ class Treasurer:
 
 
 @asynccontextmanager
-async def treasurer_in_february(rules=limits.NEWEST_RULES):
-    async with running_platform(rules_version=rules) as platform:
+async def treasurer_in_february():
+    async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         advance_clock_to(platform, "2031-02-10T12:00")
@@ -122,10 +122,8 @@ async def treasurer_in_february(rules=limits.NEWEST_RULES):
         assert await books_differences(platform) == []
 
 
-@WITH_RULES_10_AND_NEWEST
-async def test_the_refund_of_a_transferred_ticket_counts_in_its_own_month(rules):
-    """Rules version 10 did not record the payer, so its refund shows the holder instead."""
-    async with treasurer_in_february(rules) as treasurer:
+async def test_the_refund_of_a_transferred_ticket_counts_in_its_own_month():
+    async with treasurer_in_february() as treasurer:
         ada = await treasurer.order()
         await treasurer.pay(ada, 4000)
         february = await treasurer.close_february()
@@ -137,12 +135,11 @@ async def test_the_refund_of_a_transferred_ticket_counts_in_its_own_month(rules)
         assert await treasurer.books(FEBRUARY) == february
         assert (february.sales, march.sales) == ({19: 40}, {19: -40})
         lines = [(row[PAYER], row[AMOUNT]) for row in february.payments + march.payments]
-        assert lines == [("Ada", 40), ("Bob" if rules == 10 else "Ada", -40)]
+        assert lines == [("Ada", 40), ("Ada", -40)]
 
 
-@WITH_RULES_10_AND_NEWEST
-async def test_later_addon_counts_in_its_own_month_at_its_own_vat_rate(rules):
-    async with treasurer_in_february(rules) as treasurer:
+async def test_later_addon_counts_in_its_own_month_at_its_own_vat_rate():
+    async with treasurer_in_february() as treasurer:
         ada = await treasurer.order()
         await treasurer.pay(ada, 4000)
         advance_clock_to(treasurer.platform, "2031-03-09T12:00")
@@ -189,10 +186,9 @@ async def test_failed_refund_is_reversed_in_the_month_of_the_failure():
         assert (february.sales, (await treasurer.books(MARCH)).sales) == ({}, {19: 40})
 
 
-@WITH_RULES_10_AND_NEWEST
-async def test_a_sale_stays_when_its_ticket_is_transferred_and_rebooked(monkeypatch, rules):
+async def test_a_sale_stays_when_its_ticket_is_transferred_and_rebooked(monkeypatch):
     monkeypatch.setattr(limits, "INVOICE_DEBOUNCE_S", 0.0)
-    async with treasurer_in_february(rules) as treasurer:
+    async with treasurer_in_february() as treasurer:
         platform = treasurer.platform
         _, events = await create_rebookable_series(platform, **EVENT_SETTINGS, slug="pottery")
         await book(platform, booking_body(events[:2], payment="at_door", invoice=ADDRESS))
@@ -216,10 +212,9 @@ async def test_a_sale_stays_when_its_ticket_is_transferred_and_rebooked(monkeypa
         assert (february.sales, (await treasurer.books(MARCH)).payment_amounts) == ({19: 80}, [])
 
 
-@WITH_RULES_10_AND_NEWEST
-async def test_payment_split_across_registrations_is_one_line(monkeypatch, rules):
+async def test_payment_split_across_registrations_is_one_line(monkeypatch):
     monkeypatch.setattr(limits, "PAGE_MAX_ROWS", 3)
-    async with treasurer_in_february(rules) as treasurer:
+    async with treasurer_in_february() as treasurer:
         events = [treasurer.event, await treasurer.platform.open_event(**EVENT_SETTINGS, slug="again")]
         body = booking_body(events, payment="at_door")
         body["dates"][0]["seats"] *= 2
@@ -245,9 +240,8 @@ async def test_separate_payments_for_one_booking_are_separate_lines():
         assert (await treasurer.books(FEBRUARY)).payment_amounts == [40, 40, -80]
 
 
-@WITH_RULES_10_AND_NEWEST
-async def test_a_late_payment_counts_in_the_first_open_month(rules):
-    async with treasurer_in_february(rules) as treasurer:
+async def test_a_late_payment_counts_in_the_first_open_month():
+    async with treasurer_in_february() as treasurer:
         ada, bob = await treasurer.order(), await treasurer.order("Bob")
         await request_invoice(treasurer.platform, bob)
         assert (await treasurer.books(FEBRUARY)).payment_amounts == []
@@ -262,9 +256,8 @@ async def test_a_late_payment_counts_in_the_first_open_month(rules):
         assert (march.sales, march.open_invoices) == ({19: 30}, [])
 
 
-@WITH_RULES_10_AND_NEWEST
-async def test_closed_month_is_unchanged_by_renaming_reversal_invoicing_and_transfer(rules):
-    async with treasurer_in_february(rules) as treasurer:
+async def test_closed_month_is_unchanged_by_renaming_reversal_invoicing_and_transfer():
+    async with treasurer_in_february() as treasurer:
         ada, cleo, dan = [await treasurer.order(name) for name in ("Ada", "Cleo", "Dan")]
         await treasurer.pay(ada, 4000)
         await treasurer.pay(cleo, 4000, reference="receipt 7")
@@ -306,10 +299,9 @@ async def test_an_erased_payer_has_no_name_in_a_closed_month():
         assert books == february
 
 
-@WITH_RULES_10_AND_NEWEST
-async def test_a_mistake_that_is_reversed_in_its_month_is_not_listed(rules):
+async def test_a_mistake_that_is_reversed_in_its_month_is_not_listed():
     """A payment recorded by mistake appears on no bank statement."""
-    async with treasurer_in_february(rules) as treasurer:
+    async with treasurer_in_february() as treasurer:
         ada = await treasurer.order()
         await treasurer.pay(ada, 4000)
         advance_clock_to(treasurer.platform, "2031-02-12T12:00")
@@ -405,3 +397,25 @@ async def test_a_month_is_read_again_if_another_was_closed_meanwhile():
         assert await paused_read is None
         assert (await treasurer.books(FEBRUARY)).payment_amounts == [40]
         assert await treasurer.books(MARCH) == march
+
+
+@pytest.mark.parametrize(
+    "story",
+    [
+        "refund-of-transferred-ticket",
+        "later-addon",
+        "transfer-and-rebooking",
+        "split-payment",
+        "late-payment",
+        "changes-after-closing",
+        "reversed-mistake",
+    ],
+)
+async def test_books_of_rules_10_stay_as_they_were_exported(story):
+    """Each snapshot has the story of a test above with its books, but with less detail about payments."""
+    async with running_platform(snapshot=f"books/{story}") as platform:
+        await platform.wait_for_rules_adoption()
+        treasurer = Treasurer(platform, platform.recorded["event"])
+        for month, exported in platform.recorded["books"].items():
+            assert msgspec.to_builtins(await treasurer.books(month)) == exported
+        assert await books_differences(platform) == []

@@ -40,7 +40,6 @@ from tests.support.platform import local_today, new_idempotency_key, order_body,
 from tests.support.site.order_page import fetch_page_text
 from veltrix.adapters.system import SystemClock
 from veltrix.domain import limits
-from veltrix.domain.commands import Actor, AdoptRules, Envelope
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.values import replace
 from veltrix.features.invoices import number_prefixes
@@ -398,31 +397,15 @@ async def test_holder_of_a_transferred_ticket_cannot_see_or_request_an_invoice()
 
 
 async def test_buyer_gets_corrections_for_tickets_transferred_under_old_rules():
-    """Under rules version 10, Ada transfers two of three tickets. One is cancelled with a €100 refund.
+    """Under rules version 10, Ada transferred two of three tickets. One was cancelled with a €100 refund.
 
     The documents are the invoice, that ticket's cancellation, an invoice for the €19 kept, and the
     cancellation and reissue of the other two tickets.
     """
-    async with invoicing_platform(rules_version=10) as (platform, event):
-        registration, link = await register_buyer(platform, event, tickets=3)
-        await post_payment(platform, registration, 35700)
-        await request_invoice(platform, link, ADDRESS)
-        transferred_ids = []
-        for ticket_number in (2, 3):
-            body = {
-                "contact": {"name": "Bo", "email": f"bo{ticket_number}@example.org"},
-                "seat": ticket_number,
-            }
-            headers = {"idempotency-key": new_idempotency_key()}
-            await platform.public.post(f"/v1/registrations/{link}/transfer", json=body, headers=headers)
-            transferred_ids.append(received_id(registration, ticket_number))
-        await platform.organizer.post(
-            f"/v1/registrations/{transferred_ids[0]}/cancel",
-            json={},
-            headers={"idempotency-key": new_idempotency_key()},
-        )
-        await post_payment(platform, transferred_ids[0], -10000)
-        await request_invoice(platform, platform.signer.link(transferred_ids[0], holder=1), status=403)
+    async with running_platform(snapshot="invoices/transferred-and-cancelled") as platform:
+        await platform.wait_for_rules_adoption()
+        link, cancelled = platform.recorded["link"], platform.recorded["cancelled"]
+        await request_invoice(platform, platform.signer.link(cancelled, holder=1), status=403)
         assert (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()[
             "total_minor"
         ] == 23800
@@ -440,29 +423,11 @@ async def test_buyer_gets_corrections_for_tickets_transferred_under_old_rules():
         assert still_open == []
 
 
-async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_update(monkeypatch):
-    """The patched constant triggers a bug of rules version 8 that invoiced a ticket twice."""
-    monkeypatch.setattr("veltrix.domain.rules.legacy.steps.invoices.LEGACY_INVOICE_DATE_OFFSET", 1)
-    async with running_platform(rules_version=8) as platform:
+async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_update():
+    """A bug of rules 8 put one ticket on an invoice twice."""
+    async with running_platform(snapshot="invoices/ticket-invoiced-twice") as platform:
         await platform.wait_for_rules_adoption()
-        await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        registration, _ = await register_buyer(platform, await platform.open_event(**TAXED_EVENT))
-        assert (await request_invoice(platform, registration))["items"][-1]["total_minor"] == 2 * 11900
-        foundation = platform.service.foundation
-        now_ms = platform.clock.now_ms
-        adopt = Envelope(
-            id="cmd_" + "9" * 32,
-            organizer="",
-            event="",
-            body=AdoptRules(9),
-            actor=Actor.SYSTEM,
-            stamp_ms=now_ms(),
-            fingerprint="",
-        )
-        await foundation.submitter.gateway.append_and_wait(
-            adopt, partition=0, wait_s=limits.WAIT_MAX_S, trace=""
-        )
-        await foundation.submitter.gateway.require_rules(partition=0, version=9)
+        registration, foundation = platform.recorded["registration"], platform.service.foundation
 
         async def is_corrected():
             documents = (await platform.organizer.get(f"/v1/registrations/{registration}/invoices")).json()[
@@ -1010,26 +975,6 @@ async def test_events_with_similar_long_slugs_get_distinct_prefixes(monkeypatch)
             event = await platform.open_event(**(TAXED_EVENT | {"slug": slug}))
             prefix = (await platform.organizer.get(f"/v1/events/{event}/invoice-prefix")).json()["prefix"]
         assert prefix == f"{event[-19:].upper()}-"
-
-
-async def test_under_rules_13_only_the_organizer_reissues_an_invoice_with_a_new_tax_rate():
-    async with invoicing_platform(rules_version=13) as (platform, event):
-        created = (await platform.register(event, order_body("Ada"))).json()
-        link = created["link"]
-        registration = created["registration"]["id"]
-        await request_invoice(platform, link)
-        ticket_type = TAXED_EVENT["categories"][0] | {"tax_percent": 7}
-        changed = await platform.organizer.patch(f"/v1/events/{event}", json={"categories": [ticket_type]})
-        assert changed.status_code == 200, changed.text
-        assert len((await request_invoice(platform, link))["items"]) == 1
-        assert [
-            document["cancels"] for document in (await request_invoice(platform, registration))["items"]
-        ] == [
-            False,
-            True,
-            False,
-        ]
-        assert len((await request_invoice(platform, registration))["items"]) == 3
 
 
 async def test_buyer_can_request_an_invoice_until_six_months_after_the_event(monkeypatch):

@@ -2,8 +2,8 @@
 
 An order can span several registrations: a booking has one for each date of a series, and transferring a
 ticket or rebooking it to another date creates another. The invoice stays with the order's buyer, and is
-corrected by a credit note and a new invoice. Version 10 of the business rules, which some tests start with,
-instead moved invoice lines along with a transferred ticket.
+corrected by a credit note and a new invoice. Rules 10, which left the snapshots, instead
+moved invoice lines along with a transferred ticket.
 """
 
 import asyncio
@@ -22,9 +22,7 @@ from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import create_weekly_series
 from tests.support.series.series import fetch_dates as dates_of
 from veltrix.domain import limits
-from veltrix.domain.commands import Actor, AdoptRules, Envelope
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.orders import order_of
 from veltrix.features.invoices.bills import orders_of
 from veltrix.foundation.records.bookings import BookingEntry, BookingStage, booking_records
@@ -128,32 +126,34 @@ def company_documents(*ticket_counts):
     return [(ADDRESS["name"], count * PRICE_MINOR) for count in ticket_counts]
 
 
-async def adopt_newest_rules(platform):
-    adopt = Envelope(
-        id="cmd_" + "9" * 32,
-        organizer="",
-        event="",
-        body=AdoptRules(NEWEST_RULES),
-        actor=Actor.SYSTEM,
-        stamp_ms=platform.clock.now_ms(),
-        fingerprint="",
-    )
-    await platform.service.foundation.submitter.gateway.append_and_wait(
-        adopt, partition=0, wait_s=limits.WAIT_MAX_S, trace=""
-    )
+@asynccontextmanager
+async def recorded_series(snapshot):
+    """Yield a platform that has started on a snapshot of a series with invoices, and the recorded values."""
+    async with running_platform(snapshot=f"invoices/{snapshot}") as platform:
+        await platform.wait_for_rules_adoption()
+        yield platform, platform.recorded
 
 
-@pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
-async def test_a_new_holder_cannot_replace_the_buyers_invoice(rules_version):
-    async with platform_with_series(rules_version=rules_version) as (platform, events):
+async def assert_holder_cannot_replace_invoice(platform, registration):
+    link = await link_of(platform, registration)
+    assert (await request_invoice(platform, link, OTHER_BUYER, status=403))["type"].endswith(
+        "organizer_must_change"
+    )
+    assert await invoices(platform, link) == []
+    assert await documents(platform, registration) == company_documents(1)
+
+
+async def test_a_new_holder_cannot_replace_the_buyers_invoice():
+    async with platform_with_series() as (platform, events):
         registration = await create_invoiced_order(platform, events[0])
         await post(platform, registration, "transfer", contact=BOB)
-        link = await link_of(platform, registration)
-        assert (await request_invoice(platform, link, OTHER_BUYER, status=403))["type"].endswith(
-            "organizer_must_change"
-        )
-        assert await invoices(platform, link) == []
-        assert await documents(platform, registration) == company_documents(1)
+        await assert_holder_cannot_replace_invoice(platform, registration)
+
+
+async def test_a_holder_since_rules_10_cannot_replace_the_buyers_invoice():
+    """An invoiced order was transferred to Bob."""
+    async with recorded_series("transferred-order") as (platform, recorded):
+        await assert_holder_cannot_replace_invoice(platform, recorded["registration"])
 
 
 async def test_buyer_and_new_holder_each_have_their_own_invoice():
@@ -307,13 +307,13 @@ async def test_invoice_is_corrected_even_if_the_published_fact_was_missed():
 
 
 async def test_rules_upgrade_issues_no_documents_and_old_invoices_stay_correctable():
-    async with platform_with_series(rules_version=10) as (platform, events):
-        first, second, third = await create_invoiced_booking(platform, events[:3])
-        await post_payment(platform, third, PRICE_MINOR)
-        await post(platform, third, "cancel")
-        buyer = await create_invoiced_order(platform, events[3], tickets=2)
-        transferred = await transfer_ticket(platform, buyer)
-        await adopt_newest_rules(platform)
+    """The third date of an invoiced booking was paid and cancelled.
+
+    Another buyer's order of two tickets was invoiced and paid, and one ticket was transferred.
+    """
+    async with recorded_series("booking-and-transfer") as (platform, recorded):
+        first, second, _ = recorded["booking"]
+        events, buyer, transferred = recorded["events"], recorded["buyer"], recorded["transferred"]
         assert await documents(platform, first) == company_documents(3)
         assert await documents(platform, buyer) == company_documents(2)
         await post(platform, second, "cancel")
@@ -325,27 +325,32 @@ async def test_rules_upgrade_issues_no_documents_and_old_invoices_stay_correctab
         assert await documents(platform, buyer) == company_documents(2, -1, -1, 1)
 
 
-@pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
-async def test_a_cancelled_event_charges_nothing_that_is_unpaid(rules_version):
-    """Invoices are credited immediately. Under rules version 10, the charges end only after the upgrade."""
-    async with platform_with_series(rules_version=rules_version) as (platform, events):
+async def assert_nothing_is_charged(platform, with_invoice, without_invoice):
+    assert await documents(platform, with_invoice) == company_documents(1, -1)
+
+    async def is_settled():
+        for record in await platform.documents.due("event_settlement", FAR_FUTURE_MS, limit=1):
+            if record.due_ms > platform.clock.now_ms() + 60_000:
+                await platform.documents.change(replace(record, due_ms=1))
+                platform.service.foundation.billing.cancelled_events.work.wake()
+        account = (await platform.ledger.registration(without_invoice)).account
+        return bool(account) and not account.charges
+
+    await eventually(is_settled)
+
+
+async def test_a_cancelled_event_charges_nothing_that_is_unpaid():
+    async with platform_with_series() as (platform, events):
         with_invoice = await create_invoiced_order(platform, events[0], pays=False)
-        without_invoice = (await platform.register(events[0], order_body("Bo", payment="at_door"))).json()[
-            "registration"
-        ]["id"]
+        created = await platform.register(events[0], order_body("Bo", payment="at_door"))
         await platform.organizer.post(f"/v1/events/{events[0]}/cancel")
-        assert await documents(platform, with_invoice) == company_documents(1, -1)
-        await adopt_newest_rules(platform)
+        await assert_nothing_is_charged(platform, with_invoice, created.json()["registration"]["id"])
 
-        async def is_settled():
-            for record in await platform.documents.due("event_settlement", FAR_FUTURE_MS, limit=1):
-                if record.due_ms > platform.clock.now_ms() + 60_000:
-                    await platform.documents.change(replace(record, due_ms=1))
-                    platform.service.foundation.billing.cancelled_events.work.wake()
-            account = (await platform.ledger.registration(without_invoice)).account
-            return bool(account) and not account.charges
 
-        await eventually(is_settled)
+async def test_the_charges_of_an_event_that_was_cancelled_under_rules_10_end():
+    """The event has two unpaid orders. Rules 10 credited the invoice of one, but kept the charges."""
+    async with recorded_series("cancelled-event") as (platform, recorded):
+        await assert_nothing_is_charged(platform, recorded["with_invoice"], recorded["without_invoice"])
 
 
 @pytest.mark.parametrize(("stage", "waits"), [(BookingStage.RELEASING, True), (BookingStage.RELEASED, False)])
@@ -389,57 +394,62 @@ async def test_the_buyer_is_invoiced_for_a_transferred_ticket_that_replaces_a_ca
         assert (await documents(platform, registration))[-1:] == company_documents(1)
 
 
-@pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
+async def rebook_after_transfer(platform, events, registration, transferred, is_cancelled):
+    """Rebook the buyer's ticket, and the transferred one if its date is cancelled. Check the amounts."""
+    new_registration = await rebook(platform, registration, events[1])
+    for registration_id, expected_minor in (
+        (registration, 0),
+        (transferred, PRICE_MINOR),
+        (new_registration, PRICE_MINOR),
+    ):
+        view = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()["registration"]
+        assert view["payment"]["paid_minor"] == expected_minor
+    if is_cancelled:
+        await rebook(platform, transferred, events[2])
+    assert sum(total for _, total in await documents(platform, new_registration)) == 2 * PRICE_MINOR
+
+
+async def assert_last_invoice_is_paid_for(platform, registration, events):
+    *_, (invoice, _) = await platform.service.features.invoices.read(
+        await platform.ledger.registration(registration)
+    )
+    days = [(await platform.ledger.event(event)).event.spec.starts_local[:10] for event in events]
+    assert sorted(line.day for line in invoice.lines) == days
+    assert invoice.paid_minor == len(days) * PRICE_MINOR
+
+
 @pytest.mark.parametrize("is_cancelled", [False, True])
-async def test_buyer_can_rebook_the_remaining_ticket_after_transferring_another(rules_version, is_cancelled):
-    """Rules version 10 cannot rebook part of a registration, so that case upgrades first."""
-    async with platform_with_series(rules_version=rules_version) as (platform, events):
+async def test_buyer_can_rebook_the_remaining_ticket_after_transferring_another(is_cancelled):
+    async with platform_with_series() as (platform, events):
         registration = await create_invoiced_order(platform, events[0], tickets=2)
         transferred = await transfer_ticket(platform, registration, index=0)
         if is_cancelled:
             await platform.organizer.post(f"/v1/events/{events[0]}/cancel")
-        if rules_version == 10:
-            offers = await platform.organizer.get(f"/v1/registrations/{registration}/other-dates")
-            assert offers.json()["items"] == []
-            await adopt_newest_rules(platform)
-        new_registration = await rebook(platform, registration, events[1])
-        for registration_id, expected_minor in (
-            (registration, 0),
-            (transferred, PRICE_MINOR),
-            (new_registration, PRICE_MINOR),
-        ):
-            view = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
-                "registration"
-            ]
-            assert view["payment"]["paid_minor"] == expected_minor
-        if is_cancelled:
-            await rebook(platform, transferred, events[2])
-        assert sum(total for _, total in await documents(platform, new_registration)) == 2 * PRICE_MINOR
-        *_, (invoice, _) = await platform.service.features.invoices.read(
-            await platform.ledger.registration(registration)
+        await rebook_after_transfer(platform, events, registration, transferred, is_cancelled)
+        await assert_last_invoice_is_paid_for(
+            platform, registration, events[1:3] if is_cancelled else events[:2]
         )
-        invoiced_events = events[1:3] if is_cancelled else events[:2]
-        if rules_version == 10:  # its transfer has given each ticket its own part of the invoice
-            invoiced_events = events[1:2]
-        days = [
-            (await platform.ledger.event(event)).event.spec.starts_local[:10] for event in invoiced_events
-        ]
-        assert sorted(line.day for line in invoice.lines) == days
-        assert invoice.paid_minor == len(days) * PRICE_MINOR
 
 
-@pytest.mark.parametrize("upgrades_rules", [False, True])
-async def test_a_new_address_reissues_an_old_invoice_with_its_transferred_tickets(upgrades_rules):
-    """Under rules version 10, a transferred ticket takes its invoice lines along.
+@pytest.mark.parametrize(
+    ("snapshot", "is_cancelled"),
+    [("one-of-two-transferred", False), ("one-of-two-transferred-cancelled", True)],
+)
+async def test_buyer_can_rebook_the_remaining_ticket_after_a_transfer_under_rules_10(snapshot, is_cancelled):
+    """The transfer has given each of two paid tickets its own part of the invoice."""
+    async with recorded_series(snapshot) as (platform, recorded):
+        events, registration = recorded["events"], recorded["registration"]
+        await rebook_after_transfer(platform, events, registration, recorded["transferred"], is_cancelled)
+        await assert_last_invoice_is_paid_for(platform, registration, events[1:2])
+
+
+async def test_a_new_address_reissues_an_old_invoice_with_its_transferred_tickets():
+    """Two of three paid tickets were transferred, and took their invoice lines along.
 
     Each ticket must still be credited only once.
     """
-    async with platform_with_series(rules_version=10) as (platform, events):
-        buyer = await create_invoiced_order(platform, events[0], tickets=3)
-        transferred = await transfer_ticket(platform, buyer)
-        await transfer_ticket(platform, buyer, index=1)
-        if upgrades_rules:
-            await adopt_newest_rules(platform)
+    async with recorded_series("two-of-three-transferred") as (platform, recorded):
+        buyer, transferred = recorded["buyer"], recorded["transferred"]
         link = await link_of(platform, buyer)
         for _ in range(2):
             assert (await request_invoice(platform, link, ADDRESS | {"street": "2 Road"}))[

@@ -24,11 +24,10 @@ from tests.support.invoices.electronic import (
     values,
     xml_documents,
 )
-from tests.support.platform import order_body
+from tests.support.platform import order_body, running_platform
 from veltrix.features.invoices.content import InvoiceParty
 from veltrix.features.invoices.profiles import siren_of
 from veltrix.formats.formatting.leitweg_ids import parse_leitweg_id
-from veltrix.foundation.records.store import RecordStore
 from veltrix.foundation.schemas.registration_requests import Buyer
 
 pytestmark = pytest.mark.extended
@@ -113,18 +112,11 @@ async def test_invoice_becomes_an_xrechnung_only_when_reissued_to_a_public_body(
         assert values(documents[-1], "CompleteNumber") == values(documents[-1], "BuyerReference") == []
 
 
-async def test_the_stored_details_have_only_the_released_fields():
-    """Release 0.7.0 rejects unknown fields."""
-    async with invoicing_platform(GERMAN_SELLER, rules_version=10) as (platform, event):
-        records = RecordStore(
-            platform.service.foundation.ports.documents,
-            platform.signer,
-            platform.entropy,
-            "invoice_details",
-            dict,
-        )
-        released = {*SELLER, "tax_number", "registration", "email", "exempt", "receipts", "deductible"}
-        assert set((await records.get("acme", "details")).value) == released
+async def test_details_that_were_stored_in_two_records_are_complete():
+    """The snapshot has `GERMAN_SELLER`, whose newer fields are in a second record, and an event."""
+    async with running_platform(snapshot="invoices/german-seller") as platform:
+        await platform.wait_for_rules_adoption()
+        event = platform.recorded["event"]
         assert (await platform.organizer.get(SELLER_DETAILS_PATH)).json().items() >= GERMAN_SELLER.items()
         registration, _ = await register_buyer(platform, event)
         await request_invoice(platform, registration, PUBLIC_BODY)

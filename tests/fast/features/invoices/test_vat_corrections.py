@@ -9,7 +9,7 @@ from tests.support.console.browsing import form_of, running_console
 from tests.support.invoices.bookings import invoices
 from tests.support.invoices.business import SELLER, TAXED_EVENT, register_buyer, request_invoice
 from tests.support.outages import in_simulated_time
-from tests.support.payments.restores import restorable_shop
+from tests.support.payments.restores import recorded_shop, restorable_shop
 from tests.support.platform import order_body
 from tests.support.rescheduling import move_clock_to_utc
 from tests.support.series.priced_dates import TIMES
@@ -84,12 +84,9 @@ async def test_sold_tickets_keep_their_rate_until_a_correction():
 
 @in_simulated_time
 async def test_a_rate_that_was_corrected_under_earlier_rules_stays_corrected():
-    async with restorable_shop(rules_version=13, categories=ticket_types(0)) as shop:
-        ada = await shop.buy("Ada")
-        await invoice(shop, ada)
-        await change(shop, ticket_types(19))
-        assert (await reported_tax(shop.platform, shop.event), await journal(shop)) == (1900, {0: 11900})
-        await shop.platform.adopt_newest_rules()
+    """Under rules 13, Ada's ticket was invoiced at 0%. The correction to 19% did not reach the journal."""
+    async with recorded_shop("vat/corrected-rate") as shop:
+        ada = shop.recorded_buyer("Ada")
         await shop.skip_days(1)
         assert (await reported_tax(shop.platform, shop.event), await journal(shop)) == (1900, {19: 11900})
         assert len(await invoices(shop.platform, ada.id)) == 1
@@ -108,20 +105,19 @@ async def test_a_new_price_keeps_the_parts_of_a_sale_and_a_correction_reaches_it
         assert await journal(shop) == await books(shop, MARCH) == {19: 12000}
 
 
-@pytest.mark.parametrize(("rules_version", "food_minor"), [(14, 2500), (15, 3000)])
 @in_simulated_time
-async def test_corrections_keep_the_split_of_a_sale_at_an_earlier_price(rules_version, food_minor):
+async def test_corrections_keep_the_split_of_a_sale_at_an_earlier_price():
     def dinner(percent, price_minor, food_percent=7):
         food = {"title": "Food", "amount_minor": 3000, "tax_percent": food_percent}
         return ticket_types(percent, price_minor, tax_parts=[food])
 
-    async with restorable_shop(rules_version=rules_version, categories=dinner(19, 10000)) as shop:
+    async with restorable_shop(categories=dinner(19, 10000)) as shop:
         await invoice(shop, await shop.buy("Ada"))
         await change(shop, dinner(19, 12000))
         await shop.buy("Bo")
         for percent, food_percent in ((16, 7), (16, 5), (19, 7)):
             await change(shop, dinner(percent, 12000, food_percent))
-            expected = {percent: 19000 - food_minor, food_percent: 3000 + food_minor}
+            expected = {percent: 16000, food_percent: 6000}
             assert await journal(shop) == await books(shop, MARCH) == expected
 
 

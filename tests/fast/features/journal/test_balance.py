@@ -1,8 +1,7 @@
 """Tests of the money journal's continuous balance check and of its lag metric.
 
 The journal lists charges and money movements (entries), derived from the facts in the ledger. The check
-compares a registration's rows with its stored account. `Sale` produces facts for one event in memory, under a
-given version of the business rules.
+compares a registration's rows with its stored account. `Sale` produces facts for one event in memory.
 """
 
 import asyncio
@@ -17,7 +16,6 @@ from tests.support.manual_clock import ManualClock
 from tests.support.observability.samples import total
 from tests.support.platform import until
 from veltrix.adapters.memory import MemoryJournal
-from veltrix.domain import limits
 from veltrix.domain.commands import Actor, LeaveOccurrence
 from veltrix.features.journal.balance import BalanceCheck
 from veltrix.observability.logging import captured
@@ -47,8 +45,8 @@ class FaultyJournalStore(MemoryJournal):
 class CheckedSale(Sale):
     """A sale with a journal, a balance check and a store that can be made to fail."""
 
-    def __init__(self, rules=limits.NEWEST_RULES):
-        super().__init__(rules)
+    def __init__(self, recorded=""):
+        super().__init__(recorded)
         self.store = FaultyJournalStore()
         self.metrics = Metrics()
         self.balance = BalanceCheck(self.store, self.metrics)
@@ -69,11 +67,11 @@ class CheckedSale(Sale):
         ]
 
 
-@pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
-async def test_only_registrations_with_new_rows_are_read(rules):
+@pytest.mark.parametrize("recorded", ["", "five partly paid orders"])
+async def test_only_registrations_with_new_rows_are_read(recorded):
     """A later payment shares the pending check of its sale. The second run finds nothing new."""
-    sale = CheckedSale(rules)
-    first, *_ = [sale.sell() for _ in range(5)]
+    sale = CheckedSale(recorded)
+    first, *_ = sale.registrations() or [sale.sell() for _ in range(5)]
     await sale.journal.catch_up()
     sale.pay(first, 1_000)
     assert (await sale.run_checks(), sale.store.reads) == ([5, 0], 5)

@@ -1,7 +1,7 @@
 """Tests that the stored money journal stays complete despite crashes, missed facts and concurrent processes.
 
 The journal derives its rows from facts, which are delivered to it or read from the ledger, the authoritative
-database. `Sale` produces facts in memory, under the newest business rules or an older version.
+database. `Sale` produces facts in memory, or has the recorded facts of rules without a journal.
 """
 
 import asyncio
@@ -69,9 +69,9 @@ async def rebuild_rows(sale):
     return await all_rows(create_journal(sale.ledger, MemoryJournal()))
 
 
-@pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
-async def test_journal_resumes_after_crashes_without_lost_or_duplicate_rows(rules):
-    sale = sell(Sale(rules), 5)
+@pytest.mark.parametrize("is_recorded", [False, True])
+async def test_journal_resumes_after_crashes_without_lost_or_duplicate_rows(is_recorded):
+    sale = Sale("five paid orders") if is_recorded else sell(Sale(), 5)
     store = FlakyJournalStore(fails=True)
     crashes = 0
     while True:
@@ -84,9 +84,9 @@ async def test_journal_resumes_after_crashes_without_lost_or_duplicate_rows(rule
     assert (len(rows), rows) == (15, await rebuild_rows(sale))
 
 
-@pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
-async def test_concurrent_processes_each_see_every_row_once(rules):
-    sale = sell(Sale(rules), 5)
+@pytest.mark.parametrize("is_recorded", [False, True])
+async def test_concurrent_processes_each_see_every_row_once(is_recorded):
+    sale = Sale("five paid orders") if is_recorded else sell(Sale(), 5)
     store = FlakyJournalStore()
     results = await asyncio.gather(*(all_rows(create_journal(sale.ledger, store)) for _ in range(3)))
     assert results == [await rebuild_rows(sale)] * 3

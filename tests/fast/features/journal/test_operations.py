@@ -1,15 +1,14 @@
 """Tests of the API routes for orders and the money journal.
 
 The journal has a row for each charge (an amount owed) and each entry (a movement of money), so a paid ticket
-has two rows. Some tests also run under version 10 of the business rules, which predates the journal and whose
-data is converted.
+has two rows. The snapshots were left by rules 10, which predate the journal and whose data is converted.
 """
 
 import pytest
 
+from tests.support.journal import platform_journal_problems
 from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.platform import local_today, order_body, running_platform
-from veltrix.domain import limits
 from veltrix.foundation.web.authentication import new_api_key
 from veltrix.foundation.web.cursors import encode_cursor
 from veltrix.ports.access import Scope
@@ -38,22 +37,23 @@ def problem_type(response):
     return response.json()["type"].rpartition(":")[2]
 
 
-@pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
-async def test_order_shows_totals_and_journal_rows_right_after_a_payment(rules):
-    async with running_platform(rules_version=rules) as platform:
+async def assert_order_is_underpaid(platform, purchase):
+    order = (await platform.organizer.get(f"/v1/orders/{purchase['order']}?consistency=strong")).json()
+    assert (order["total_minor"], order["paid_minor"], order["due_minor"]) == (2500, 1000, 1500)
+    assert order["registrations"] == [{"id": purchase["id"], "event": purchase["event"], "status": "held"}]
+    charge, entry = await get_items(platform.organizer, f"/v1/orders/{purchase['order']}/journal")
+    assert (charge["amount_minor"], charge["currency"], charge["entry"]) == (2500, "EUR", None)
+    assert charge["charge"] == {"seat": 1, "category": "std", "pot": "price", "tax_bp": 0}
+    assert entry["amount_minor"] == 1000
+    assert entry["charge"] is None
+    assert entry["entry"]["kind"] == "payment"
+    assert entry["entry"]["payment"] == order["payments"][0]["id"]
+
+
+async def test_order_shows_totals_and_journal_rows_right_after_a_payment():
+    async with running_platform() as platform:
         purchase, _ = await register_and_pay(platform, 1000), await register_and_pay(platform, 2500)
-        order = (await platform.organizer.get(f"/v1/orders/{purchase['order']}?consistency=strong")).json()
-        assert (order["total_minor"], order["paid_minor"], order["due_minor"]) == (2500, 1000, 1500)
-        assert order["registrations"] == [
-            {"id": purchase["id"], "event": purchase["event"], "status": "held"}
-        ]
-        charge, entry = await get_items(platform.organizer, f"/v1/orders/{purchase['order']}/journal")
-        assert (charge["amount_minor"], charge["currency"], charge["entry"]) == (2500, "EUR", None)
-        assert charge["charge"] == {"seat": 1, "category": "std", "pot": "price", "tax_bp": 0}
-        assert entry["amount_minor"] == 1000
-        assert entry["charge"] is None
-        assert entry["entry"]["kind"] == "payment"
-        assert entry["entry"]["payment"] == order["payments"][0]["id"]
+        await assert_order_is_underpaid(platform, purchase)
 
 
 async def test_an_order_shows_a_registration_for_a_cancelled_event_as_cancelled():
@@ -77,32 +77,49 @@ async def test_an_order_keeps_a_transferred_ticket():
         assert len(order["registrations"]) == 2
 
 
-@pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
-async def test_journal_totals_match_the_event_summaries(rules):
+async def assert_totals_of_three_orders(platform, underpaid):
+    (total,) = await get_items(platform.organizer, "/v1/journal/totals")
+    assert (total["received_minor"], total["returned_minor"], total["due_minor"]) == (6500, 700, 1500)
+    for listed in total["events"]:
+        summary = (await platform.organizer.get(f"/v1/events/{listed['event']['id']}/summary")).json()
+        for name in ("due_minor", "refund_minor"):
+            assert listed[name] == summary["payments"][name]
+    assert total["refund_minor"] == sum(listed["refund_minor"] for listed in total["events"]) >= 500
+    assert total["events"][-1]["event"]["id"] == underpaid["event"]
+    (past,) = await get_items(platform.organizer, "/v1/journal/totals", month="2020-01")
+    assert past == total | {"received_minor": 0, "returned_minor": 0}
+
+
+async def test_journal_totals_match_the_event_summaries():
     """One order is underpaid, one is overpaid, and one is cancelled and partly refunded."""
-    async with running_platform(rules_version=rules) as platform:
+    async with running_platform() as platform:
         underpaid, _, cancelled = [await register_and_pay(platform, minor) for minor in (1000, 3000, 2500)]
         path = f"/v1/registrations/{cancelled['id']}"
         assert (await platform.organizer.post(f"{path}/cancel")).is_success
         assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": -700})).is_success
-        (total,) = await get_items(platform.organizer, "/v1/journal/totals")
-        assert (total["received_minor"], total["returned_minor"], total["due_minor"]) == (6500, 700, 1500)
-        for listed in total["events"]:
-            summary = (await platform.organizer.get(f"/v1/events/{listed['event']['id']}/summary")).json()
-            for name in ("due_minor", "refund_minor"):
-                assert listed[name] == summary["payments"][name]
-        assert total["refund_minor"] == sum(listed["refund_minor"] for listed in total["events"]) >= 500
-        assert total["events"][-1]["event"]["id"] == underpaid["event"]
-        (past,) = await get_items(platform.organizer, "/v1/journal/totals", month="2020-01")
-        assert past == total | {"received_minor": 0, "returned_minor": 0}
+        await assert_totals_of_three_orders(platform, underpaid)
 
 
-@pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
-async def test_nothing_is_due_for_a_cancelled_event(rules):
-    """Nothing is due even before the charges are reversed, which rules version 10 cannot do."""
-    async with running_platform(rules_version=rules) as platform:
+async def test_orders_of_rules_10_have_the_same_rows_and_totals():
+    """The snapshot has the three orders of the previous test."""
+    async with running_platform(snapshot="journal/three-orders") as platform:
+        await assert_order_is_underpaid(platform, platform.recorded["underpaid"])
+        await assert_totals_of_three_orders(platform, platform.recorded["underpaid"])
+        assert await platform_journal_problems(platform) == []
+
+
+async def test_nothing_is_due_for_a_cancelled_event():
+    """Nothing is due even before the charges are reversed."""
+    async with running_platform() as platform:
         purchase = await register_and_pay(platform, 1000)
         assert (await platform.organizer.post(f"/v1/events/{purchase['event']}/cancel")).is_success
+        (total,) = await get_items(platform.organizer, "/v1/journal/totals")
+        assert (total["received_minor"], total["due_minor"]) == (1000, 0)
+
+
+async def test_nothing_is_due_for_an_event_that_was_cancelled_under_rules_10():
+    """An order had paid 10.00. Without processing, its charge is never reversed."""
+    async with running_platform(snapshot="journal/cancelled-event", deciding=False) as platform:
         (total,) = await get_items(platform.organizer, "/v1/journal/totals")
         assert (total["received_minor"], total["due_minor"]) == (1000, 0)
 

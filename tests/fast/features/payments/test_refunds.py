@@ -297,18 +297,12 @@ async def test_refund_returned_in_another_way_counts_once(recorded, returned):
         await wait_for_refund(provider, payment, 1250)
 
 
-async def test_pinned_rules_refuse_a_percentage_for_a_cancelled_event(monkeypatch):
-    """Rules version 11 would refund the full price."""
-    async with online_shop(rules_version=11) as (platform, provider, event):
+async def test_a_percentage_is_refunded_for_a_cancelled_event():
+    async with online_shop() as (platform, provider, event):
         ada, _, payment = await buy_online(platform, provider, event)
         await platform.organizer.post(f"/v1/events/{event}/cancel")
-        monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
-        single = f"/v1/registrations/{ada}/money-returns"
-        for path, body in ((single, {}), (f"/v1/events/{event}/actions", {"action": "return_part"})):
-            response = await platform.organizer.post(path, json=body | {"percent": 20})
-            assert response.json()["type"].endswith("upgrade_in_progress")
-        await platform.adopt_newest_rules()
-        assert (await platform.organizer.post(single, json={"percent": 20})).is_success
+        path = f"/v1/registrations/{ada}/money-returns"
+        assert (await platform.organizer.post(path, json={"percent": 20})).is_success
         await wait_for_refund(provider, payment, 500)
 
 

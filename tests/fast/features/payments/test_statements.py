@@ -14,7 +14,6 @@ from tests.support.payments.transfers import TRANSFER_PAYMENT, begin_bank_refund
 from tests.support.platform import local_today, new_idempotency_key, order_body, running_platform
 from tests.support.registrations.history import record_mail_notices
 from tests.support.series.date_changes import create_rebookable_series, submit_date_change
-from veltrix.domain.limits import NEWEST_RULES
 
 pytestmark = pytest.mark.extended
 
@@ -262,9 +261,8 @@ async def test_a_payment_stays_listed_once_after_a_rebooking():
         assert movements == [("date_changed", -4000), (None, 4000)]
 
 
-@pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
-async def test_manual_and_door_reversals_work_under_old_and_new_rules(rules_version):
-    async with running_platform(rules_version=rules_version) as platform:
+async def test_manual_and_door_reversals_are_listed():
+    async with running_platform() as platform:
         event = await open_event(platform)
         ada, _ = await create_order(platform, event)
         await post_action(platform, ada, "payments", amount_minor=-500)

@@ -22,7 +22,6 @@ from tests.support.payments.unpaid import DEFAULT_CLIENT_IP, NO_MAIL, UNPAID_LIM
 from tests.support.platform import order_body, running_platform
 from tests.support.series.date_changes import create_rebookable_series
 from tests.support.site.ticket_form import blank_form
-from veltrix.domain import limits
 from veltrix.features.payments.online.requested_polls import RequestedPolls
 
 pytestmark = pytest.mark.extended
@@ -199,12 +198,9 @@ async def test_suspicious_holds_are_released_unless_paid_meanwhile(limit, names,
             assert words in released.text and words not in withdrawn.text
 
 
-@pytest.mark.parametrize("rules", [limits.NEWEST_RULES, 10])
-async def test_the_console_creates_events_with_the_limit(rules, monkeypatch):
-    """Under rules version 10, events are created without the limit."""
-    async with running_console(rules_version=rules) as (platform, _, sign_in):
+async def test_the_console_creates_events_with_the_limit():
+    async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
         member = await sign_in()
         await member.open("/console/events/new")
         fields = {
@@ -217,18 +213,17 @@ async def test_the_console_creates_events_with_the_limit(rules, monkeypatch):
         await member.send(fields | {"kind": "other"})
         event = member.page.url.path.rpartition("/")[2]
         advanced = await member.open(f"/console/events/{event}/settings/advanced")
-        assert ("No limit" if rules == 10 else "At most 40 per e-mail address, and") in advanced
-        if rules != 10:
-            await member.open(f"/console/events/{event}/settings/unpaid")
-            await member.send({"limits_unpaid": "1", "network_percent": "80", "mailbox_seats": "20"})
-            stored = (await platform.organizer.get(f"/v1/events/{event}")).json()
-            assert stored["unpaid_limit"] == {"network_percent": 80, "mailbox_seats": 20}
-            settings = f"/console/events/{event}/settings"
-            assert "always allowed" not in await member.open(f"{settings}/unpaid")
-            await member.send({"limits_unpaid": "1", "network_percent": "80", "mailbox_seats": "1"})
-            order_size = stored["seats_per_registration"]
-            assert f"At most {order_size} per e-mail" in await member.open(f"{settings}/advanced")
-            assert f"{order_size} are always allowed" in await member.open(f"{settings}/unpaid")
+        assert "At most 40 per e-mail address, and" in advanced
+        await member.open(f"/console/events/{event}/settings/unpaid")
+        await member.send({"limits_unpaid": "1", "network_percent": "80", "mailbox_seats": "20"})
+        stored = (await platform.organizer.get(f"/v1/events/{event}")).json()
+        assert stored["unpaid_limit"] == {"network_percent": 80, "mailbox_seats": 20}
+        settings = f"/console/events/{event}/settings"
+        assert "always allowed" not in await member.open(f"{settings}/unpaid")
+        await member.send({"limits_unpaid": "1", "network_percent": "80", "mailbox_seats": "1"})
+        order_size = stored["seats_per_registration"]
+        assert f"At most {order_size} per e-mail" in await member.open(f"{settings}/advanced")
+        assert f"{order_size} are always allowed" in await member.open(f"{settings}/unpaid")
 
 
 async def test_reloading_the_return_page_asks_the_provider_once(monkeypatch):

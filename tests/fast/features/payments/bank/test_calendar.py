@@ -174,16 +174,15 @@ async def test_due_transfer_is_found_behind_many_older_reservations():
         assert await tasks_of_kind(shop, "transfers_due")
 
 
-@pytest.mark.parametrize(("rules", "settings"), [(12, (True, 7)), (11, (False, 0))])
 @in_simulated_time
-async def test_console_enables_transfer_deadlines_for_new_events_from_rules_12(rules, settings):
-    async with restorable_shop(rules_version=rules) as shop:
+async def test_console_enables_transfer_deadlines_for_new_events():
+    async with restorable_shop() as shop:
         owner = await member(shop)
         await owner.open("/console/events/new")
         times = {"begins": "2031-06-01T18:00", "ends": "2031-06-01T20:00", "time_zone": "UTC"}
         await owner.send({"title": "Gala", "seats": "20", **times})
         event = await shop.get(owner.page.url.path.replace("/console", "/v1"))
-        assert (event["transfers_in_time"], event["transfer_grace_days"]) == settings
+        assert (event["transfers_in_time"], event["transfer_grace_days"]) == (True, 7)
 
 
 @in_simulated_time

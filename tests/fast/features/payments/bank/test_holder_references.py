@@ -1,8 +1,8 @@
 """Tests that a bank payment is attributed to the right person after a ticket has changed hands.
 
-Ada orders a €25 ticket and transfers it to Bo. From version 11 of the decision rules, each holder has their
-own payment reference (the text to quote in a bank transfer). Refunds go to the payer, so they show the
-attribution: `pending_refunds()` lists them as (name, cents, IBAN, refund file).
+Ada orders a €25 ticket and transfers it to Bo. Each holder has their own payment reference (the text to quote
+in a bank transfer). Refunds go to the payer, so they show the attribution:
+`pending_refunds()` lists them as (name, cents, IBAN, refund file).
 """
 
 import pytest
@@ -10,7 +10,7 @@ import pytest
 from tests.support.payments.questions import StatementImporter
 from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
 from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
-from tests.support.platform import order_body
+from tests.support.platform import order_body, running_platform
 from tests.support.series.course_transfers import invoicing_platform, reference_on
 from tests.support.site.order_page import amounts_by_kind
 
@@ -83,12 +83,11 @@ async def test_a_reference_that_the_organizer_types_names_the_payer():
 
 
 async def test_reference_shared_under_rules_10_does_not_identify_the_payer():
-    async with invoicing_platform(rules_version=10) as platform:
-        refund_client, ada, _, bos_page = await transfer_to_bo(platform, invoiced=False)
-        await platform.stop_processing()
-        platform._rules_version = 11
-        await platform.start_processing()
+    """Ada ordered by bank transfer, and transferred the unpaid registration to Bo."""
+    async with running_platform(snapshot="bank/shared-reference", partitions=3) as platform:
         await platform.wait_for_rules_adoption()
+        refund_client = RefundFileClient(platform, platform.recorded["event"])
+        ada, bos_page = platform.recorded["ada"], platform.recorded["bos_page"]
         assert reference_on(await page(platform, bos_page)) == ada["payment"]["reference"]
         await refund_client.import_transfer(ada, OTHER_IBAN, 25, "Bo")
         await refund_client.refund(ada)

@@ -74,40 +74,46 @@ async def test_a_refund_to_two_accounts_names_both():
             await refund_client.create_file()
 
 
-@pytest.mark.parametrize("sent_under", [10, 11])
-async def test_a_refund_that_the_bank_returns_is_owed_again(sent_under):
-    """`sent_under` is the version of the decision rules when the file is sent.
+async def assert_returned_refund_is_owed_again(refund_client, member, file, ada, bo):
+    """The bank returns Bo's refund, which is the second transfer of the sent file."""
+    platform, path = refund_client.platform, f"{refund_client.path}/refund-files/{file}"
+    page = f"/console/events/{refund_client.event}/payments/refunds?file={file}"
+    assert "Returned by the bank" in await member.open(page)
+    await member.send({"action": "returned", "file": file, "transfer": "2"})
+    assert member.confirmation.startswith("Did the bank return the €25?")
+    assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 3})).status_code == 404
+    assert await refund_client.pending_refunds() == [("Bo", 2500, None, None)]
+    await platform.organizer.put(f"/v1/registrations/{bo['id']}/refund-account", json=STRANGER_ACCOUNT)
+    second = await refund_client.create_file()
+    assert await refund_client.transfers(second) == [(OTHER_IBAN, "25.00")]
+    await platform.organizer.post(f"{refund_client.path}/refund-files/{second['id']}/sent")
+    assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 2})).json()["returned"]
+    assert await refund_client.amount_due(ada) == 0
+    assert await refund_client.amount_due(bo) == 0
 
-    Bo's refund is the second of its two transfers.
-    """
-    async with running_console(rules_version=sent_under) as (platform, _, sign_in):
+
+async def test_a_refund_that_the_bank_returns_is_owed_again():
+    async with running_console() as (platform, _, sign_in):
         refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
-        member = await sign_in()
         ada = await refund_client.create_paid_order("Ada", IBAN)
         bo = await refund_client.create_paid_order("Bo", IBAN)
         await refund_client.refund(ada, bo)
-        file = await refund_client.create_file()
-        path = f"{refund_client.path}/refund-files/{file['id']}"
+        file = (await refund_client.create_file())["id"]
+        path = f"{refund_client.path}/refund-files/{file}"
         assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 2})).status_code == 404
         await platform.organizer.post(f"{path}/sent")
-        if sent_under == 10:
-            await platform.stop_processing()
-            platform._rules_version = 11
-            await platform.start_processing()
-            await platform.wait_for_rules_adoption()
-        page = f"/console/events/{refund_client.event}/payments/refunds?file={file['id']}"
-        assert "Returned by the bank" in await member.open(page)
-        await member.send({"action": "returned", "file": file["id"], "transfer": "2"})
-        assert member.confirmation.startswith("Did the bank return the €25?")
-        assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 3})).status_code == 404
-        assert await refund_client.pending_refunds() == [("Bo", 2500, None, None)]
-        await platform.organizer.put(f"/v1/registrations/{bo['id']}/refund-account", json=STRANGER_ACCOUNT)
-        second = await refund_client.create_file()
-        assert await refund_client.transfers(second) == [(OTHER_IBAN, "25.00")]
-        await platform.organizer.post(f"{refund_client.path}/refund-files/{second['id']}/sent")
-        assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 2})).json()["returned"]
-        assert await refund_client.amount_due(ada) == 0
-        assert await refund_client.amount_due(bo) == 0
+        await assert_returned_refund_is_owed_again(refund_client, await sign_in(), file, ada, bo)
+
+
+async def test_a_refund_of_rules_10_that_the_bank_returns_is_owed_again():
+    """The file with Ada's and Bo's refunds was sent."""
+    async with running_console(snapshot="bank/sent-file") as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
+        recorded = platform.recorded
+        refund_client = RefundFileClient(platform, recorded["event"])
+        await assert_returned_refund_is_owed_again(
+            refund_client, await sign_in(), recorded["file"], recorded["ada"], recorded["bo"]
+        )
 
 
 async def test_the_erasure_warning_has_refunds_in_transferred_registrations():

@@ -1,8 +1,8 @@
 """Tests of refund files: SEPA credit transfer files (pain.001) that the organizer uploads to the bank.
 
 The files must be valid and never refund anyone twice. `RefundFileClient` calls the organizer's API for an
-event with €25 tickets, and lists owed refunds as (name, cents, IBAN, file id). From version 11 of the
-decision rules, a file reserves its money so that it cannot also be refunded by hand.
+event with €25 tickets, and lists owed refunds as (name, cents, IBAN, file id). A file reserves its money so
+that it cannot also be refunded by hand.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import sepaxml
 import xmlschema
 
 from tests.support.invoices.business import SELLER
-from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
+from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient, recorded_refunds
 from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import running_platform
 from tests.support.site.order_page import amounts_by_kind, main_text
@@ -115,9 +115,8 @@ def test_is_sepa_rejects_bad_check_digits_and_non_sepa_countries(iban, fits):
     assert is_sepa(iban) is fits
 
 
-@pytest.mark.parametrize("rules_version", [10, 11])
-async def test_each_refund_is_sent_once_to_the_paying_or_entered_account(schema, rules_version):
-    async with running_platform(rules_version=rules_version) as platform:
+async def test_each_refund_is_sent_once_to_the_paying_or_entered_account(schema):
+    async with running_platform() as platform:
         refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
         ada = await refund_client.create_paid_order("Ada", IBAN)
         bo = await refund_client.create_paid_order("Bo")
@@ -171,21 +170,17 @@ async def test_refunds_of_a_discarded_file_go_into_the_next_file():
 
 
 async def test_manual_refund_makes_a_rules_10_file_outdated():
-    """Rules 10 do not reserve a file's money.
+    """Rules 10 did not reserve the money of Ada's and Bo's file, and Bo was then refunded by hand.
 
     If the file is sent anyway, the response lists who was refunded twice.
     """
-    async with running_platform(rules_version=10) as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
-        ada = await refund_client.create_paid_order("Ada", IBAN)
-        bo = await refund_client.create_paid_order("Bo", OTHER_IBAN)
-        await refund_client.refund(ada, bo)
-        path = f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}"
-        await refund_client.pay(ada, -2500)
+    async with recorded_refunds("bank/outdated-file") as (refund_client, recorded):
+        platform, ada, bo = refund_client.platform, recorded["ada"], recorded["bo"]
+        path = f"{refund_client.path}/refund-files/{recorded['file']}"
         refused = await platform.organizer.get(path)
         assert refused.json()["type"].endswith("refund_file_outdated")
         sent = (await platform.organizer.post(f"{path}/sent")).json()
-        assert sent["refused"] == [ada["id"]]
+        assert sent["refused"] == [bo["id"]]
         assert await refund_client.amount_due(ada) == 0
         assert await refund_client.amount_due(bo) == 0
 

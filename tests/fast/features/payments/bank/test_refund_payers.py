@@ -1,16 +1,15 @@
 """Tests that a bank refund goes once to the person who paid, and is flagged unless it uses the paying
 account.
 
-Refunds are collected in a SEPA refund file. From version 11 of the decision rules, the file reserves its
-money; release 0.7.0 uses version 10. Money for a cancelled ticket is "undecided" until the organizer keeps or
-refunds it. Tickets cost €25, and owed refunds are listed as (name, cents, IBAN, file id).
+Refunds are collected in a SEPA refund file, which reserves its money. Under rules 10, of release 0.7.0, it
+did not. Money for a cancelled ticket is "undecided" until the organizer keeps or refunds it.
+Tickets cost €25, and owed refunds are listed as (name, cents, IBAN, file id).
 """
 
-import msgspec
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
+from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient, recorded_refunds
 from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import EVENT, order_body, running_platform
 from tests.support.series import courses
@@ -20,10 +19,7 @@ from tests.support.series.date_changes import fetch_registration as shown
 from veltrix.domain.commands import BeginRefund, EndRefund
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.statement import statement_of
-from veltrix.formats.encoding.encryption import decrypt_secret
-from veltrix.foundation.records.store import RecordStore
 from veltrix.foundation.web.problems import Problem
-from veltrix.ports.documents import Selection
 
 pytestmark = pytest.mark.extended
 
@@ -59,16 +55,8 @@ async def refund_balances(platform, registration):
     return {state: cents for state, cents in amounts.items() if cents != 0}
 
 
-async def upgrade_to_rules_11(platform):
-    await platform.stop_processing()
-    platform._rules_version = 11
-    await platform.start_processing()
-    await platform.wait_for_rules_adoption()
-
-
-@pytest.mark.parametrize("rules_version", [10, 11])
-async def test_refund_is_listed_only_after_the_fee_is_decided(rules_version):
-    async with running_platform(rules_version=rules_version) as platform:
+async def test_refund_is_listed_only_after_the_fee_is_decided():
+    async with running_platform() as platform:
         refund_client = await open_event_with_refund_client(platform)
         ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.cancel(ada)
@@ -153,23 +141,14 @@ async def test_new_file_omits_money_refunded_concurrently(monkeypatch):
 
 @pytest.mark.parametrize("is_sent", [True, False])
 async def test_file_of_release_0_7_is_reserved_after_the_upgrade(is_sent):
-    """Old entries have no payment id and may include undecided money, which stays undecided if the file is
-    discarded.
+    """The file's entry has no payment id, and includes Ada's undecided money.
+
+    That money stays undecided if the file is discarded.
     """
-    async with running_platform(rules_version=10) as platform:
-        refund_client = await open_event_with_refund_client(platform)
+    async with recorded_refunds("bank/file-with-undecided-money") as (refund_client, recorded):
+        platform, ada = refund_client.platform, recorded["ada"]
         stores = platform.service.foundation.stores
-        ada = await refund_client.create_paid_order("Ada", IBAN)
-        await refund_client.cancel(ada)
-        legacy_files = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-file", dict)
-        accounts = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-account", dict)
-        account = (await accounts.get("acme", ada["id"])).value
-        entry = {"registration": ada["id"], "amount_minor": 2500, "money": "", "account": account}
-        await legacy_files.add(
-            legacy_files.new("acme", "refund-1", {"entries": [entry]}, 1, event=refund_client.event)
-        )
         assert await refund_client.pending_refunds() == [("Ada", 2500, IBAN, "refund-1")]
-        await upgrade_to_rules_11(platform)
         await platform.service.features.bank_refunds.files.schedule_unreserved_files()
         await platform.service.features.bank_refunds.files.work.run_round()
         assert await refund_balances(platform, ada) == {"sending": 2500}
@@ -182,27 +161,15 @@ async def test_file_of_release_0_7_is_reserved_after_the_upgrade(is_sent):
         assert not (await stores.refund_files.records.get("acme", "refund-1")).value.entries[0].refused
 
 
-async def test_release_0_7_reads_the_account_that_was_entered_under_rules_10():
-    async with running_platform(rules_version=10) as platform:
-        refund_client = await open_event_with_refund_client(platform)
-        ada = await refund_client.create_paid_order("Ada", IBAN)
-        await refund_client.refund(ada)
-        await enter_account(platform, await link_of(platform, ada), OTHER_IBAN)
-        accounts = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-account", dict)
-        stored = (await accounts.get("acme", ada["id"])).value
-        key = (await platform.vault.keys([stored["key"]]))[stored["key"]]
-        content = msgspec.convert(stored["content"], bytes)
-        assert OTHER_IBAN.encode() in decrypt_secret(content, key, refund_client.event, ada["id"])
-        assert (stored["holder"], stored["entered"]) == (1, True)
-        await upgrade_to_rules_11(platform)
+async def test_an_account_that_was_entered_under_rules_10_gets_the_refund():
+    """Ada paid from one account, and entered another for her refund."""
+    async with recorded_refunds("bank/entered-account") as (refund_client, _):
         (refund,) = await refund_client.refunds()
         assert (refund["account"]["iban"], refund["paid_from"][0]["iban"]) == (OTHER_IBAN, IBAN)
 
 
-@pytest.mark.parametrize(("rules_version", "sizes"), [(10, [1, 1]), (11, [2])])
-async def test_two_accounts_get_their_own_money(rules_version, sizes):
-    """Under rules version 10, a file has one entry per registration, so two files are needed."""
-    async with running_platform(rules_version=rules_version) as platform:
+async def test_two_accounts_get_their_own_money():
+    async with running_platform() as platform:
         refund_client = await open_event_with_refund_client(platform)
         ada = await order_by_transfer(platform, refund_client.event, "Ada")
         await refund_client.import_transfer(ada, IBAN, euros=10)
@@ -212,18 +179,11 @@ async def test_two_accounts_get_their_own_money(rules_version, sizes):
             ("Ada", 1000, IBAN, None),
             ("Ada", 1500, OTHER_IBAN, None),
         ]
-        files = []
-        while await refund_client.pending_refunds():
-            file = await refund_client.create_file()
-            files.append(await refund_client.transfers(file))
-            assert not (
-                await platform.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")
-            ).json()["refused"]
-        assert [len(transfers) for transfers in files] == sizes
-        assert [transfer for transfers in files for transfer in transfers] == [
-            (IBAN, "10.00"),
-            (OTHER_IBAN, "15.00"),
-        ]
+        file = await refund_client.create_file()
+        assert await refund_client.transfers(file) == [(IBAN, "10.00"), (OTHER_IBAN, "15.00")]
+        sent = await platform.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")
+        assert not sent.json()["refused"]
+        assert await refund_client.pending_refunds() == []
 
 
 async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
@@ -320,33 +280,35 @@ async def test_refund_to_a_different_account_is_flagged_until_erasure():
         assert IBAN not in (await platform.organizer.get(history)).text
 
 
-async def file_refund_for_cancelled_date(platform):
-    _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TRANSFER_PAYMENT)
-    refund_client = RefundFileClient(platform, events[0])
-    ada = await refund_client.create_paid_order("Ada", IBAN)
-    await platform.organizer.post(f"{refund_client.path}/cancel")
-    await refund_client.waive_fee(ada)
-    return refund_client, ada, await refund_client.create_file(), events[1]
+async def assert_rebooking_leaves_money_in_file(refund_client, ada, file, other_date):
+    platform = refund_client.platform
+    assert (await submit_date_change(platform, await link_of(platform, ada), other_date)).status_code == 303
+    (new,) = (await platform.organizer.get(f"/v1/events/{other_date}/registrations")).json()["items"]
+    assert await RefundFileClient(platform, other_date).amount_due(new) == 2500
+    sent = await platform.organizer.post(f"{refund_client.path}/refund-files/{file}/sent")
+    assert not sent.json()["refused"]
+    assert await refund_balances(platform, ada) == {"refunded": 2500}
 
 
-@pytest.mark.parametrize("made_under", [10, 11])
-async def test_money_in_a_refund_file_cannot_pay_for_a_rebooking(made_under):
-    async with running_platform(rules_version=made_under) as platform:
-        refund_client, ada, file, other_date = await file_refund_for_cancelled_date(platform)
-        if made_under == 10:
-            refused = await submit_date_change(platform, await link_of(platform, ada), other_date)
-            assert refused.status_code == 409
-            assert "in a bank file" in refused.text
-            await upgrade_to_rules_11(platform)
-        assert (
-            await submit_date_change(platform, await link_of(platform, ada), other_date)
-        ).status_code == 303
-        (new,) = (await platform.organizer.get(f"/v1/events/{other_date}/registrations")).json()["items"]
-        assert await RefundFileClient(platform, other_date).amount_due(new) == 2500
-        assert not (
-            await platform.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")
-        ).json()["refused"]
-        assert await refund_balances(platform, ada) == {"refunded": 2500}
+async def test_money_in_a_refund_file_cannot_pay_for_a_rebooking():
+    async with running_platform() as platform:
+        _, events = await create_rebookable_series(
+            platform, categories=EVENT["categories"], **TRANSFER_PAYMENT
+        )
+        refund_client = RefundFileClient(platform, events[0])
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        await platform.organizer.post(f"{refund_client.path}/cancel")
+        await refund_client.waive_fee(ada)
+        file = await refund_client.create_file()
+        await assert_rebooking_leaves_money_in_file(refund_client, ada, file["id"], events[1])
+
+
+async def test_money_in_a_refund_file_of_rules_10_cannot_pay_for_a_rebooking():
+    """Ada's date of a series was cancelled, and her refund is in an open file."""
+    async with recorded_refunds("bank/file-for-cancelled-date") as (refund_client, recorded):
+        await assert_rebooking_leaves_money_in_file(
+            refund_client, recorded["ada"], recorded["file"], recorded["other_date"]
+        )
 
 
 async def test_paying_and_entered_accounts_follow_a_rebooking():
@@ -388,14 +350,9 @@ async def test_two_registrations_on_one_date_are_listed_once():
 
 
 async def test_rules_10_file_is_outdated_only_for_money_refunded_otherwise():
-    async with running_platform(rules_version=10) as platform:
-        refund_client = await open_event_with_refund_client(platform)
-        ada = await refund_client.create_paid_order("Ada", IBAN)
-        bo = await refund_client.create_paid_order("Bo", OTHER_IBAN)
-        await refund_client.refund(ada, bo)
-        await refund_client.create_file()
-        await refund_client.pay(bo, -2500)
-        await upgrade_to_rules_11(platform)
+    """Ada's and Bo's refunds are in an open file, and Bo was then refunded by hand."""
+    async with recorded_refunds("bank/outdated-file") as (refund_client, recorded):
+        platform, bo = refund_client.platform, recorded["bo"]
         for _ in range(2):
             (file,) = (await platform.organizer.get(f"{refund_client.path}/refund-files")).json()["items"]
             assert file["outdated"] == [bo["id"]]
@@ -403,23 +360,20 @@ async def test_rules_10_file_is_outdated_only_for_money_refunded_otherwise():
             await platform.service.features.bank_refunds.files.work.run_round()
 
 
-@pytest.mark.parametrize("entered_under", [10, 11])
-@pytest.mark.parametrize("paid_from", [IBAN, ""])
-async def test_refund_after_a_0_7_ticket_transfer_goes_to_the_paying_account(paid_from, entered_under):
-    """If the paying account is unknown, the holder's account is used and flagged."""
-    async with running_console(rules_version=10) as (platform, _, sign_in):
-        refund_client = await open_event_with_refund_client(platform)
-        ada = await refund_client.create_paid_order("Ada", paid_from)
-        path = f"/v1/registrations/{ada['id']}"
-        for document in await platform.documents.documents(Selection("acme", "paying-account"), limit=10):
-            await platform.documents.remove("acme", document.kind, document.id)
-        await platform.organizer.post(f"{path}/transfer", json={"contact": order_body("Bo")["contact"]})
-        if entered_under == 10:
-            await enter_account(platform, await link_of(platform, ada), OTHER_IBAN)
-        await upgrade_to_rules_11(platform)
+@pytest.mark.parametrize("was_entered", [True, False])
+@pytest.mark.parametrize(("payment", "paid_from"), [("imported", IBAN), ("by-hand", "")])
+async def test_refund_after_a_0_7_ticket_transfer_goes_to_the_paying_account(payment, paid_from, was_entered):
+    """Ada paid, and transferred her registration to Bo, who enters his account before or after the update.
+
+    If the paying account is unknown, the holder's account is used and flagged.
+    """
+    snapshot = f"bank/ticket-transfer-{payment}{'-entered' if was_entered else ''}"
+    async with running_console(snapshot=snapshot) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
+        refund_client, ada = RefundFileClient(platform, platform.recorded["event"]), platform.recorded["ada"]
         await refund_client.refund(ada)
         bo = await link_of(platform, ada)
-        if entered_under == 11:
+        if not was_entered:
             await enter_account(platform, bo, OTHER_IBAN)
         (refund,) = await refund_client.refunds()
         assert (refund["unknown_payer"], refund["other_account"]) == (True, not paid_from)

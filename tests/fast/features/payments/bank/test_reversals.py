@@ -114,16 +114,6 @@ async def test_an_interrupted_reversal_counts_the_money_once(monkeypatch, append
         assert (await importer.paid(ada), len(await importer.questions())) == expected
 
 
-async def test_a_transfer_is_not_reversed_while_a_rollback_is_possible(monkeypatch):
-    """Release 0.7.0 could not read the resulting unmatched payment."""
-    async with running_platform(rules_version=10) as platform:
-        importer, ada, _ = await create_wrong_assignment(platform)
-        monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
-        assert (await reverse(platform, ada)).json()["type"].endswith("upgrade_in_progress")
-        assert await importer.paid(ada) == [2500]
-        assert await importer.questions() == []
-
-
 async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
     async with running_console() as (platform, _, sign_in):
         _, events = await create_rebookable_series(

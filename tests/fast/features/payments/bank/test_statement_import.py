@@ -211,15 +211,22 @@ async def test_reimport_stores_the_account_that_an_interrupted_import_missed(pla
     assert await refund_client.transfers(await refund_client.create_file()) == [(ADA.split(",")[1], "50.00")]
 
 
-@pytest.mark.parametrize("rules_version", [10, limits.NEWEST_RULES])
+async def assert_import_stores_no_account(platform, registration, row):
+    assert await StatementImporter(platform).results(row) == ["known"]
+    stored = await platform.ledger.registration(registration["id"])
+    (payment,) = statement_of((await platform.ledger.event(stored.event)).event, stored).arrivals
+    accounts = platform.service.foundation.stores.refund_accounts
+    assert await accounts.transfers("acme", [payment.reference]) == {}
+
+
 @pytest.mark.parametrize("was_stored", [True, False])
-async def test_a_repeated_import_does_not_store_an_erased_account(monkeypatch, rules_version, was_stored):
+async def test_a_repeated_import_does_not_store_an_erased_account(monkeypatch, was_stored):
     """The payer has transferred the ticket, so the registration still has a key: that of the new holder."""
 
     async def skip(*_):
         pass
 
-    async with running_platform(rules_version=rules_version) as platform:
+    async with running_platform() as platform:
         ada, reference = await create_order(platform)
         row = f"2031-04-20,50.00,{ADA},{reference}"
         with monkeypatch.context() as patch:
@@ -232,13 +239,15 @@ async def test_a_repeated_import_does_not_store_an_erased_account(monkeypatch, r
         ).is_success
         erasures = f"/v1/events/{ada['event']}/erasures"
         assert (await platform.organizer.post(erasures, json={"email": "ada@example.org"})).is_success
-        assert await StatementImporter(platform).results(row) == ["known"]
-        stored = await platform.ledger.registration(ada["id"])
-        (payment,) = statement_of((await platform.ledger.event(stored.event)).event, stored).arrivals
-        assert (
-            await platform.service.foundation.stores.refund_accounts.transfers("acme", [payment.reference])
-            == {}
-        )
+        await assert_import_stores_no_account(platform, ada, row)
+
+
+@pytest.mark.parametrize("snapshot", ["bank/erased-payer", "bank/erased-payer-without-account"])
+async def test_a_repeated_import_does_not_store_an_account_that_was_erased_under_rules_10(snapshot):
+    """Ada paid by the imported `row`, transferred the registration to Bo, and was erased."""
+    async with running_platform(snapshot=snapshot) as platform:
+        await platform.wait_for_rules_adoption()
+        await assert_import_stores_no_account(platform, platform.recorded["ada"], platform.recorded["row"])
 
 
 @pytest.mark.parametrize("sent_to", [None, 0, 2])

@@ -1,4 +1,4 @@
-"""Tests that bank statement imports stay compatible with release 0.7.0, after an upgrade or a rollback.
+"""Tests that bank statement imports stay compatible with release 0.7.0.
 
 Most tests import a row, rewrite the stored records in the old format, and import again. A "question" is an
 unmatched payment that waits for the organizer's decision. The result "known" means already imported, and
@@ -202,24 +202,11 @@ async def test_payment_recorded_for_one_event_is_known_for_all(event_importer, a
     assert await all_events.paid(ada) == [2500]
 
 
-@pytest.mark.parametrize("is_reversed", [False, True])
-async def test_payment_dismissed_or_reversed_in_0_7_stays_open_for_other_events(is_reversed):
-    async with running_platform(rules_version=10) as platform:
-        event_importer, other = [
-            StatementImporter(platform, await platform.open_event(**TRANSFER_PAYMENT)) for _ in range(2)
-        ]
-        ada = await order_by_transfer(platform, event_importer.event, "Ada")
-        for importer in (event_importer, other):
-            await importer.results("2031-04-20,25.00,Ada,,ticket")
-        await downgrade_records_to_0_7(platform)
-        await event_importer.answer(
-            (await event_importer.questions())[0], "record" if is_reversed else "dismiss"
-        )
-        if is_reversed:
-            with pytest.MonkeyPatch.context() as patch:
-                patch.setattr("veltrix.features.payments.operations.is_imported_reference", lambda _: False)
-                body = {"amount_minor": -2500, "mistaken": True}
-                await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
-        await downgrade_records_to_0_7(platform)
-        assert await event_importer.paid(ada) == [0]
-        assert len(await other.questions()) == 1
+@pytest.mark.parametrize("snapshot", ["bank/dismissed-payment", "bank/reversed-payment"])
+async def test_payment_dismissed_or_reversed_in_0_7_stays_open_for_other_events(snapshot):
+    """A payment was a question in two events. Ada's event dismissed it, or recorded and reversed it."""
+    async with running_platform(snapshot=snapshot) as platform:
+        await platform.wait_for_rules_adoption()
+        ada = platform.recorded["ada"]
+        assert await StatementImporter(platform, ada["event"]).paid(ada) == [0]
+        assert len(await StatementImporter(platform, platform.recorded["other_event"]).questions()) == 1

@@ -1,17 +1,14 @@
 """Tests of the safeguards for bank transfers after a backup is restored.
 
 A refund that is owed in the backup may have been sent since. It is therefore "unconfirmed", and stays out of
-SEPA refund files until the organizer says whether it was sent. Tickets cost €25. Versions 10 and 11 of the
-decision rules record refunds differently, so some tests run under both.
+SEPA refund files until the organizer says whether it was sent. Tickets cost €25.
 """
 
 from __future__ import annotations
 
-import pytest
-
 from tests.support.console.browsing import running_console
 from tests.support.invoices.business import SELLER, invoicing_platform
-from tests.support.payments.refund_files import IBAN, RefundFileClient
+from tests.support.payments.refund_files import IBAN, RefundFileClient, recorded_refunds
 from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import notices_of, order_body, running_platform
 from tests.support.restores import simulate_restore
@@ -37,20 +34,19 @@ async def count_unconfirmed(refund_client):
     ]
 
 
-@pytest.mark.parametrize("rules_version", [10, 11])
-async def test_only_refunds_confirmed_as_unsent_go_into_a_file(rules_version):
+async def test_only_refunds_confirmed_as_unsent_go_into_a_file():
     """A refund confirmed as sent is recorded once, without a mail.
 
     Payments after the restore need no confirmation.
     """
-    async with running_platform(rules_version=rules_version) as platform:
+    async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
         ada = await refund_client.create_paid_order("Ada", IBAN)
         bo = await refund_client.create_paid_order("Bo", IBAN)
         await refund_client.refund(ada, bo)
         assert await count_unconfirmed(refund_client) == 0
-        await simulate_restore(platform, rules_version)
+        await simulate_restore(platform)
         assert await count_unconfirmed(refund_client) == 2
         cy = await refund_client.create_paid_order("Cy", IBAN)
         await refund_client.refund(cy)
@@ -68,25 +64,35 @@ async def test_only_refunds_confirmed_as_unsent_go_into_a_file(rules_version):
         assert (await notices_of(platform))[NoticeKind.REFUNDED] == 0
 
 
-@pytest.mark.parametrize("rules_version", [10, 11])
-async def test_an_open_file_is_not_downloaded_again(rules_version):
+async def assert_restore_blocks_open_files(refund_client, paths):
     """If the file is discarded, its refunds stay unconfirmed, because a lost file may have included them."""
-    async with running_platform(rules_version=rules_version) as platform:
+    platform = refund_client.platform
+    await simulate_restore(platform)
+    assert await count_unconfirmed(refund_client) == 2
+    assert (await platform.organizer.get(paths[0])).json()["type"].endswith("refunds_unconfirmed")
+    assert (await platform.organizer.post(f"{paths[0]}/sent")).json()["state"] == "sent"
+    assert (await platform.organizer.delete(paths[1])).is_success
+    assert [(refund["name"], refund["unconfirmed"]) for refund in await refund_client.refunds()] == [
+        ("Bo", True)
+    ]
+    assert (await notices_of(platform))[NoticeKind.REFUNDED] == 0
+
+
+async def test_an_open_file_is_not_downloaded_again():
+    async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
         paths = []
         for name in ("Ada", "Bo"):
             await refund_client.refund(await refund_client.create_paid_order(name, IBAN))
             paths.append(f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}")
-        await simulate_restore(platform, rules_version)
-        assert await count_unconfirmed(refund_client) == 2
-        assert (await platform.organizer.get(paths[0])).json()["type"].endswith("refunds_unconfirmed")
-        assert (await platform.organizer.post(f"{paths[0]}/sent")).json()["state"] == "sent"
-        assert (await platform.organizer.delete(paths[1])).is_success
-        assert [(refund["name"], refund["unconfirmed"]) for refund in await refund_client.refunds()] == [
-            ("Bo", True)
-        ]
-        assert (await notices_of(platform))[NoticeKind.REFUNDED] == 0
+        await assert_restore_blocks_open_files(refund_client, paths)
+
+
+async def test_an_open_file_of_rules_10_is_not_downloaded_again():
+    """Ada's and Bo's refunds are each in an open file."""
+    async with recorded_refunds("bank/open-files") as (refund_client, recorded):
+        await assert_restore_blocks_open_files(refund_client, recorded["paths"])
 
 
 async def test_another_restore_asks_again():

@@ -227,10 +227,9 @@ async def test_no_test_card_pays_for_a_real_order(method):
         assert not shop.double.payments
 
 
-@pytest.mark.parametrize(("rules", "to_test_card", "by_transfer"), [(13, [2000], []), (14, [], [2000])])
 @in_simulated_time
-async def test_real_money_is_refunded_as_real_money(rules, to_test_card, by_transfer):
-    async with restorable_shop(rules_version=rules, payment=ALL_METHODS) as shop:
+async def test_real_money_is_refunded_as_real_money():
+    async with restorable_shop(payment=ALL_METHODS) as shop:
         await shop.connect("rk_test_1")
         order = (await shop.platform.register(shop.event, order_body("Ada", payment="online"))).json()
         ada = await shop.pay(await shop.check_out(Buyer(order["registration"]["id"], order["link"])))
@@ -238,4 +237,4 @@ async def test_real_money_is_refunded_as_real_money(rules, to_test_card, by_tran
         await shop.post(f"/v1/registrations/{ada.id}/payments", amount_minor=2500, source="transfer")
         await shop.cancel(ada, last_ticket=True)
         owed = (await shop.get(f"/v1/events/{shop.event}/transfer-refunds"))["items"]
-        assert (shop.refunds(ada), [refund["amount_minor"] for refund in owed]) == (to_test_card, by_transfer)
+        assert (shop.refunds(ada), [refund["amount_minor"] for refund in owed]) == ([], [2000])

@@ -2,7 +2,7 @@
 
 Stripe can close a checkout page, but Mollie cannot. `shop.double` is a fake Stripe or Mollie, a buyer's
 `page` is their checkout there, and `shop.settle()` lets webhooks and background work finish. A ticket costs
-€25, of which a cancellation refunds €20. Rules version 10 is the decision logic of release 0.7.0.
+€25, of which a cancellation refunds €20.
 """
 
 import asyncio
@@ -13,12 +13,10 @@ from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import Buyer, restorable_shop
 from tests.support.payments.shop import fetch_status
 from tests.support.platform import new_idempotency_key, order_body
-from veltrix.domain.limits import NEWEST_RULES
 
 pytestmark = pytest.mark.extended
 
 PROVIDERS = pytest.mark.parametrize("provider", ["stripe", "mollie"])
-BOTH_RULES_VERSIONS = pytest.mark.parametrize("rules_version", [NEWEST_RULES, 10])
 ONE_SEAT = {"pools": [{"key": "main", "capacity": 1}], "payment": {"online": {"minutes": 5}}}
 HOLD_OVER_S = 5 * 60 + 10
 
@@ -35,10 +33,9 @@ async def new_checkout(shop, buyer):
 
 
 @PROVIDERS
-@BOTH_RULES_VERSIONS
 @in_simulated_time
-async def test_outdated_checkout_is_never_offered(provider, rules_version):
-    async with restorable_shop(provider, rules_version) as shop:
+async def test_outdated_checkout_is_never_offered(provider):
+    async with restorable_shop(provider) as shop:
         old = await outdated_checkout(shop)
         assert old.page not in (await shop.platform.public.get(f"/r/{old.link}/pay")).text
         listed = await shop.get(f"/v1/registrations/{old.id}/online-payments")
@@ -93,11 +90,10 @@ async def test_overpayment_through_an_outdated_checkout_is_refunded(pays_both):
 
 
 @PROVIDERS
-@BOTH_RULES_VERSIONS
 @in_simulated_time
-async def test_a_hold_ends_on_time_while_its_page_is_open(provider, rules_version):
+async def test_a_hold_ends_on_time_while_its_page_is_open(provider):
     """The seat goes to the waitlist. A payment that Mollie accepts afterwards is refunded."""
-    async with restorable_shop(provider, rules_version, **ONE_SEAT) as shop:
+    async with restorable_shop(provider, **ONE_SEAT) as shop:
         ada = await shop.check_out(await shop.order("Ada"))
         waiting = (await shop.platform.register(shop.event, order_body("Bo"))).json()["registration"]["id"]
         await asyncio.sleep(HOLD_OVER_S)

@@ -1,9 +1,9 @@
 """Tests that a failed online refund is owed exactly once, and is never resent automatically.
 
-They run against a simulated provider under the newest decision rules, under version 10 (release 0.7.0), and
-across the upgrade. By default Ada has paid for two fully refundable €40 tickets. A background worker sends
-refunds, whose ids are `<payment>-1`, `<payment>-2` and so on. "Account" means the registration's stored list
-of payments and refunds, which version 10 lacks.
+They run against a simulated provider. By default Ada has paid for two fully refundable €40 tickets, also in
+the snapshots, which rules 10 (release 0.7.0) have left. A background worker sends refunds, whose ids are
+`<payment>-1`, `<payment>-2` and so on. "Account" means the registration's stored list of payments and
+refunds, which rules 10 lacked.
 """
 
 from contextlib import asynccontextmanager
@@ -23,6 +23,7 @@ from tests.support.payments.shop import (
     create_held_order,
     eventually,
     online_shop,
+    recorded_online_shop,
     send_payment_webhook,
     start_online_payment,
     wait_for_refund_state,
@@ -31,12 +32,11 @@ from tests.support.platform import new_idempotency_key, notices_of
 from tests.support.series.date_changes import create_rebookable_series
 from veltrix.domain.accounts.account import RefundStatus
 from veltrix.domain.commands import ClosePayment
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.ports.errors import Rejected, Unavailable
+from veltrix.ports.errors import Rejected
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
-both_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
+new_and_recorded = pytest.mark.parametrize("is_recorded", [False, True])
 TERMS = {
     "payment": {"online": {}, "at_door": True},
     "pools": [{"key": "main", "capacity": 9}],
@@ -111,9 +111,9 @@ class Purchase:
 
 
 @asynccontextmanager
-async def paid_purchase(rules, tickets=2, *, series=False, **changes):
+async def paid_purchase(tickets=2, *, series=False, **changes):
     terms = TERMS | changes
-    async with online_shop(rules_version=rules, **terms) as (platform, provider, event):
+    async with online_shop(**terms) as (platform, provider, event):
         events = (await create_rebookable_series(platform, **terms))[1] if series else [event]
         purchase = Purchase(
             platform, provider, events, *await buy_online(platform, provider, events[0], "Ada", tickets)
@@ -122,26 +122,40 @@ async def paid_purchase(rules, tickets=2, *, series=False, **changes):
         yield purchase
 
 
-@both_rules
-async def test_a_refund_is_sent_once_with_one_mail(rules):
+@asynccontextmanager
+async def recorded_purchase(snapshot):
+    async with recorded_online_shop(f"online/{snapshot}") as (platform, provider):
+        yield Purchase(platform, provider, **platform.recorded["purchase"])
+
+
+@asynccontextmanager
+async def failed_refund(is_recorded):
+    """Yield a purchase in which the refund of the second ticket has failed, now or in a snapshot."""
+    async with recorded_purchase("failed-refund") if is_recorded else paid_purchase() as ada:
+        if not is_recorded:
+            await ada.refund_ticket()
+            await ada.fail_refund()
+        yield ada
+
+
+async def test_a_refund_is_sent_once_with_one_mail():
     """The refund counts as sent as soon as the provider accepts it."""
-    async with paid_purchase(rules) as ada:
+    async with paid_purchase() as ada:
         await ada.refund_ticket()
         await ada.wait_for_worker()
         assert ada.page.refunded_minor == 4000
         assert await ada.balance() == (4000, 0)
         assert (await notices_of(ada.platform))[NoticeKind.REFUNDED] == 1
-        assert await ada.account_refunds() == ([] if rules == 10 else [(RefundStatus.SENT, 4000)])
+        assert await ada.account_refunds() == [(RefundStatus.SENT, 4000)]
 
 
-@both_rules
-async def test_a_rejected_refund_waits_for_the_organizers_retry(rules, monkeypatch):
+async def test_a_rejected_refund_waits_for_the_organizers_retry(monkeypatch):
     """A partial retry leaves the rest listed, and the response already has the new balance."""
 
     async def reject(*_):
         raise Rejected("balance_insufficient")
 
-    async with paid_purchase(rules) as ada:
+    async with paid_purchase() as ada:
         with monkeypatch.context() as patch:
             patch.setattr(ada.provider, "refund", reject)
             await cancel_as_attendee(ada.platform, ada.link, ticket_number=2)
@@ -154,11 +168,9 @@ async def test_a_rejected_refund_waits_for_the_organizers_retry(rules, monkeypat
             assert sum(await ada.owed_amounts()) == owed_minor
 
 
-@both_rules
-async def test_new_refund_does_not_resend_a_failed_one(rules):
-    async with paid_purchase(rules) as ada:
-        await ada.refund_ticket()
-        await ada.fail_refund()
+@new_and_recorded
+async def test_new_refund_does_not_resend_a_failed_one(is_recorded):
+    async with failed_refund(is_recorded) as ada:
         await cancel_as_attendee(ada.platform, ada.link)
         await wait_for_refund(ada.provider, ada.payment, 4000)
         await ada.wait_for_worker()
@@ -166,12 +178,11 @@ async def test_new_refund_does_not_resend_a_failed_one(rules):
         assert await ada.owed_amounts() == [4000]
 
 
-@both_rules
-async def test_failed_refund_is_not_resent_after_a_write_conflict(rules, monkeypatch):
+async def test_failed_refund_is_not_resent_after_a_write_conflict(monkeypatch):
     """The failure reaches the log, but the worker's write of the payment record loses to a concurrent
     write.
     """
-    async with paid_purchase(rules) as ada:
+    async with paid_purchase() as ada:
         await ada.refund_ticket()
         await ada.wait_for_worker()
         payments = ada.platform.service.features.online_payments
@@ -192,11 +203,9 @@ async def test_failed_refund_is_not_resent_after_a_write_conflict(rules, monkeyp
         assert len(ada.page.refunds) == 1
 
 
-@both_rules
-async def test_a_failed_refund_shrinks_when_it_pays_for_an_addon(rules):
-    async with paid_purchase(rules) as ada:
-        await ada.refund_ticket()
-        await ada.fail_refund()
+@new_and_recorded
+async def test_a_failed_refund_shrinks_when_it_pays_for_an_addon(is_recorded):
+    async with failed_refund(is_recorded) as ada:
         await ada.post("addons", {"seat": 1, "category": "meal"}, ada.link)
         assert await ada.owed_amounts() == [2500]
         await ada.platform.organizer.post(
@@ -208,12 +217,10 @@ async def test_a_failed_refund_shrinks_when_it_pays_for_an_addon(rules):
         assert ada.page.refunded_minor == 0
 
 
-@both_rules
-async def test_a_failed_refund_that_was_made_by_hand_is_not_paid_twice(rules):
+@new_and_recorded
+async def test_a_failed_refund_that_was_made_by_hand_is_not_paid_twice(is_recorded):
     """Manual refunds reduce the listed amount, and a later "returned in another way" records nothing."""
-    async with paid_purchase(rules) as ada:
-        await ada.refund_ticket()
-        await ada.fail_refund()
+    async with failed_refund(is_recorded) as ada:
         await ada.post("payments", {"amount_minor": -1000})
         assert await ada.owed_amounts() == [3000]
         await ada.post("payments", {"amount_minor": -3000})
@@ -226,29 +233,32 @@ async def test_a_failed_refund_that_was_made_by_hand_is_not_paid_twice(rules):
         assert ada.page.refunded_minor == 0
 
 
-@both_rules
-async def test_a_failed_refund_of_undecided_money_is_owed(rules):
+async def test_a_failed_refund_of_undecided_money_is_owed():
     """Without refund terms, the organizer decides whether to refund a cancelled ticket.
 
     Requesting the refund is that decision.
     """
-    async with paid_purchase(rules, refund_steps=[], returning=True) as ada:
+    async with paid_purchase(refund_steps=[], returning=True) as ada:
         await cancel_as_attendee(ada.platform, ada.link, ticket_number=2)
         await ada.post("refunds", {"payment": ada.payment, "amount_minor": 4000})
         await ada.fail_refund()
         await ada.wait_for_worker()
         assert await ada.owed_amounts() == [4000]
         assert ada.page.refunded_minor == 0
-        await ada.platform.adopt_newest_rules()
+        assert await ada.account_refunds() == [(RefundStatus.FAILED, 4000)]
+
+
+async def test_an_old_failed_refund_of_undecided_money_is_owed():
+    """The event has no refund terms. Ada cancelled a ticket, and the organizer's refund failed."""
+    async with recorded_purchase("failed-refund-of-undecided-money") as ada:
         await ada.wait_for_worker()
         assert await ada.owed_amounts() == [4000]
         assert await ada.account_refunds() == [(RefundStatus.FAILED, 4000)]
 
 
-@both_rules
-async def test_a_failed_refund_that_pays_the_price_again_is_listed_but_not_owed(rules):
+async def test_a_failed_refund_that_pays_the_price_again_is_listed_but_not_owed():
     """Resending the refund would leave the tickets underpaid."""
-    async with paid_purchase(rules) as ada:
+    async with paid_purchase() as ada:
         await ada.post("refunds", {"payment": ada.payment, "amount_minor": 500})
         assert await ada.balance() == (7500, 500)
         await ada.fail_refund()
@@ -258,10 +268,9 @@ async def test_a_failed_refund_that_pays_the_price_again_is_listed_but_not_owed(
         assert await ada.balance() == (8000, 0)
 
 
-@both_rules
-async def test_failed_refund_is_not_resent_if_the_payment_record_is_stale(rules):
+async def test_failed_refund_is_not_resent_if_the_payment_record_is_stale():
     """The worker logged the failure, but crashed or lost a race before it stored the payment."""
-    async with paid_purchase(rules) as ada:
+    async with paid_purchase() as ada:
         records = ada.platform.service.features.online_payments.records
         await ada.refund_ticket()
         await ada.wait_for_worker()
@@ -277,7 +286,7 @@ async def test_failed_refund_is_not_resent_if_the_payment_record_is_stale(rules)
 
 async def test_only_what_is_owed_counts_as_returned_in_another_way():
     """The first failed refund is not owed, because its money covers the ticket price again."""
-    async with paid_purchase(NEWEST_RULES) as ada:
+    async with paid_purchase() as ada:
         await ada.post("refunds", {"payment": ada.payment, "amount_minor": 500})
         await wait_for_refund_state(ada.platform, ada.events[0], f"{ada.payment}-1", "on_its_way", "done")
         await ada.fail_refund()
@@ -294,10 +303,9 @@ async def test_only_what_is_owed_counts_as_returned_in_another_way():
         assert await ada.owed_amounts() == []
 
 
-@both_rules
 @pytest.mark.parametrize("action", ["release", "cancel the event"])
-async def test_payment_for_released_or_cancelled_tickets_is_refunded_automatically(rules, action):
-    async with online_shop(rules_version=rules) as (platform, provider, event):
+async def test_payment_for_released_or_cancelled_tickets_is_refunded_automatically(action):
+    async with online_shop() as (platform, provider, event):
         registration, link = await create_held_order(platform, event)
         payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
@@ -313,10 +321,8 @@ async def test_payment_for_released_or_cancelled_tickets_is_refunded_automatical
         assert [refund["reason"] for refund in listed["refunds"]] == ["too_late"]
 
 
-@both_rules
-async def test_a_late_payment_for_a_transferred_ticket_of_a_cancelled_event_is_refunded(rules):
-    """Rules 10 assign part of the payment to the new holder even after the cancellation."""
-    async with online_shop(rules_version=rules) as (platform, provider, event):
+async def test_a_late_payment_for_a_transferred_ticket_of_a_cancelled_event_is_refunded():
+    async with online_shop() as (platform, provider, event):
         registration, link = await create_held_order(platform, event, tickets=2)
         payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
@@ -330,15 +336,15 @@ async def test_a_late_payment_for_a_transferred_ticket_of_a_cancelled_event_is_r
         await wait_for_refund(provider, payment, 5000)
 
 
-@pytest.mark.parametrize("upgrade_rules", [False, True])
-@both_rules
-async def test_a_failed_refund_is_not_sent_again_after_rebooking(rules, upgrade_rules):
-    async with paid_purchase(rules, series=True) as ada:
-        await ada.refund_ticket()
-        await ada.fail_refund()
-        await ada.rebook()
-        if upgrade_rules:
-            await ada.platform.adopt_newest_rules()
+@new_and_recorded
+async def test_a_failed_refund_is_not_sent_again_after_rebooking(is_recorded):
+    async with (
+        recorded_purchase("failed-refund-and-rebooking") if is_recorded else paid_purchase(series=True) as ada
+    ):
+        if not is_recorded:
+            await ada.refund_ticket()
+            await ada.fail_refund()
+            await ada.rebook()
         await ada.wait_for_worker()
         assert ada.page.refunded_minor == 0
         assert await ada.owed_amounts() == [4000]
@@ -350,10 +356,9 @@ async def test_a_failed_refund_is_not_sent_again_after_rebooking(rules, upgrade_
         assert await ada.owed_amounts() == []
 
 
-@both_rules
-async def test_a_failed_refund_of_a_cancelled_occurrence_pays_for_another(rules):
+async def test_a_failed_refund_of_a_cancelled_occurrence_pays_for_another():
     """If the new registration is cancelled too, a new refund is sent."""
-    async with paid_purchase(rules, tickets=1, series=True) as ada:
+    async with paid_purchase(tickets=1, series=True) as ada:
         await ada.platform.organizer.post(f"/v1/events/{ada.events[0]}/cancel")
         await ada.post("money-returns", {})
         await wait_for_refund_state(ada.platform, ada.events[0], f"{ada.payment}-1", "on_its_way", "done")
@@ -369,7 +374,7 @@ async def test_a_failed_refund_of_a_cancelled_occurrence_pays_for_another(rules)
 
 async def test_a_new_holder_gets_their_own_money_back_after_rebooking():
     """Ada paid for the tickets and a meal; Bo pays for a second meal, rebooks, and cancels his."""
-    async with paid_purchase(NEWEST_RULES, series=True) as ada:
+    async with paid_purchase(series=True) as ada:
         platform, provider = ada.platform, ada.provider
 
         async def buy_meal(link, ticket_number):
@@ -424,15 +429,11 @@ async def test_a_new_holder_does_not_continue_the_previous_holders_checkout():
 
 
 async def test_an_old_failure_enters_the_account_after_the_update():
-    """Only the amount still owed is entered, without a mail. It does not move with a transferred ticket."""
-    async with paid_purchase(10) as ada:
-        await ada.refund_ticket()
-        await ada.fail_refund()
-        await ada.post("payments", {"amount_minor": -1000})
-        await ada.post("transfer", BO | {"seat": 1})
-        await ada.wait_for_worker()
-        mails = await notices_of(ada.platform)
-        await ada.platform.adopt_newest_rules()
+    """After the failure, Ada got €10 by hand and transferred her other ticket.
+
+    Only the amount still owed is entered, without a mail. It does not move with the ticket.
+    """
+    async with recorded_purchase("failed-refund-and-transfer") as ada:
 
         async def is_entered():
             return (RefundStatus.FAILED, 3000) in await ada.account_refunds()
@@ -441,14 +442,12 @@ async def test_an_old_failure_enters_the_account_after_the_update():
         await ada.wait_for_worker()
         assert await ada.owed_amounts() == [3000]
         assert ada.page.refunded_minor == 0
-        assert await notices_of(ada.platform) == mails
+        assert await notices_of(ada.platform) == ada.platform.recorded["mails"]
 
 
 async def test_rules_10_refund_that_fails_after_the_upgrade_is_owed():
-    """The account records this refund under a different id."""
-    async with paid_purchase(10) as ada:
-        await ada.refund_ticket()
-        await ada.platform.adopt_newest_rules()
+    """The second ticket's refund was sent. The account records this refund under a different id."""
+    async with recorded_purchase("sent-refund") as ada:
         await ada.fail_refund()
         await ada.wait_for_worker()
         assert await ada.owed_amounts() == [4000]
@@ -458,9 +457,7 @@ async def test_rules_10_refund_that_fails_after_the_upgrade_is_owed():
 
 async def test_an_old_refund_that_fails_is_not_mistaken_for_a_new_one():
     """Both refunds have the same payment and amount."""
-    async with paid_purchase(10) as ada:
-        await ada.refund_ticket()
-        await ada.platform.adopt_newest_rules()
+    async with recorded_purchase("sent-refund") as ada:
         await cancel_as_attendee(ada.platform, ada.link)
         await wait_for_recorded_refund(ada.platform, ada.provider, ada.payment, 8000)
         await ada.fail_refund()
@@ -471,37 +468,17 @@ async def test_an_old_refund_that_fails_is_not_mistaken_for_a_new_one():
         }
 
 
-async def test_a_half_done_refund_is_finished_after_the_update(monkeypatch):
+async def test_a_half_done_refund_is_finished_after_the_update():
     """Rules 10 had deducted the refund while the provider was down."""
-
-    async def unavailable(*_):
-        raise Unavailable("the provider is down")
-
-    async with paid_purchase(10) as ada:
-        with monkeypatch.context() as patch:
-            patch.setattr(ada.provider, "refund", unavailable)
-            await cancel_as_attendee(ada.platform, ada.link, ticket_number=2)
-
-            async def is_deducted():
-                return await ada.balance() == (4000, 0)
-
-            await eventually(is_deducted)
-            await ada.platform.adopt_newest_rules()
+    async with recorded_purchase("half-done-refund") as ada:
         await ada.wait_for_worker()
         assert ada.page.refunded_minor == 4000
         assert await ada.balance() == (4000, 0)
 
 
-async def test_failure_in_rules_10_format_is_recorded_once_under_new_rules(monkeypatch):
-    """The commands were built for rules 10 just before the upgrade, but decided after it."""
-
-    async with paid_purchase(NEWEST_RULES) as ada:
-        progress = ada.platform.service.foundation.submitter.gateway.progress[0]
-        with monkeypatch.context() as patch:
-            patch.setattr(progress, "rules_version", 10)
-            patch.setattr(type(progress), "record_rules_version", lambda _self, _version: None)
-            await ada.refund_ticket()
-            await ada.fail_refund()
+async def test_failure_in_rules_10_format_is_recorded_once_under_new_rules():
+    """The commands of a refund and its failure were built for rules 10, but decided by rules 16."""
+    async with recorded_purchase("failed-refund-during-update") as ada:
         await cancel_as_attendee(ada.platform, ada.link)
         await wait_for_refund(ada.provider, ada.payment, 4000)
         await ada.wait_for_worker()

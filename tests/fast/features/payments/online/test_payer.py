@@ -1,7 +1,7 @@
 """Tests that after a ticket transfer, refunds and the mails about them go to the person who paid.
 
 Ada pays €25 through a simulated provider and transfers the ticket to Bo. Normally the regular refund notice
-reaches her. Version 10 of the business rules did not record the payer, so she gets a separate, direct mail
+reaches her. Rules 10, which left the snapshots, did not record the payer, so she gets a separate, direct mail
 instead. `series_mails` lists all direct mails as (recipient, subject, text), also outside a series.
 """
 
@@ -22,10 +22,10 @@ from tests.support.payments.refunds import (
     wait_for_refund,
 )
 from tests.support.payments.shop import (
-    buy_in_test_mode,
     create_held_order,
     eventually,
     online_shop,
+    recorded_online_shop,
     send_payment_webhook,
     start_online_payment,
     wait_for_refund_state,
@@ -34,7 +34,6 @@ from tests.support.platform import running_platform
 from tests.support.series.changes import series_mails
 from tests.support.series.date_changes import create_rebookable_series, submit_date_change
 from tests.support.site.order_page import amounts_by_kind, fetch_page_text
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.features.registrations.transfers import follow_transfers
 from veltrix.services.notification.mail.ticket_lines import balance_of
@@ -57,26 +56,11 @@ async def refund_part(platform, registration, payment, minor=1000):
     return response.json()["refunds"][-1]["id"]
 
 
-@pytest.mark.parametrize("upgrade_rules", [False, True])
-@pytest.mark.parametrize("transfer_all", [True, False])
-async def test_payer_is_mailed_about_refunds_of_a_transferred_ticket(transfer_all, upgrade_rules):
-    """The mail must not name the new holder."""
-    async with online_shop(rules_version=10) as (platform, provider, event):
-        registration, _, payment = await buy_online(platform, provider, event)
-        first_refund = await refund_part(platform, registration, payment, 100)
-        await wait_for_refund_state(platform, event, first_refund, "on_its_way", "done")
-        assert series_mails(platform) == [], "the regular refund notice is enough"
-        tickets = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
-            "seats"
-        ]
-        path = f"/v1/registrations/{registration}/transfer"
-        ticket = tickets[0]["number"]
-        response = await platform.organizer.post(path, json=BO if transfer_all else BO | {"seat": ticket})
-        assert response.status_code == 200, response.text
-        listed = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        (holder,) = [row["id"] for row in listed if row["contact"]["name"] == "Bo"]
-        if upgrade_rules:
-            await platform.adopt_newest_rules()
+@pytest.mark.parametrize("transferred", ["order", "ticket"])
+async def test_payer_is_mailed_about_refunds_of_a_transferred_ticket(transferred):
+    """Ada had got €1 back before the transfer. The mail must not name the new holder."""
+    async with recorded_online_shop(f"online/refunded-and-transferred-{transferred}") as (platform, provider):
+        event, holder, payment = (platform.recorded[name] for name in ("event", "holder", "payment"))
         refund = await refund_part(platform, holder, payment)
         await eventually(lambda: has_direct_mails(platform))
         ((to, subject, text),) = series_mails(platform)
@@ -88,7 +72,7 @@ async def test_payer_is_mailed_about_refunds_of_a_transferred_ticket(transfer_al
         await send_payment_webhook(platform, payment)
         await eventually(lambda: has_direct_mails(platform, 2))
         assert series_mails(platform)[-1][1] == "Refund failed: Party"
-        assert first_refund != refund
+        assert platform.recorded["refund"] != refund
 
 
 async def test_payer_recorded_in_the_ledger_gets_no_extra_mail():
@@ -197,28 +181,23 @@ async def test_payers_page_follows_the_ticket_through_a_rebooking():
         assert "€12.50 was refunded" in (await platform.public.get(f"/r/{link}?lang=en")).text
 
 
-@pytest.mark.parametrize("rules", [10, NEWEST_RULES])
-async def test_refund_is_dropped_if_its_money_moves_concurrently(monkeypatch, rules):
+async def test_refund_is_dropped_if_its_money_moves_concurrently(monkeypatch):
     """The ticket is paid twice.
 
-    Before the automatic refund is recorded, a ticket transfer (rules 10) or a manual refund takes the excess.
+    Before the automatic refund is recorded, a manual refund takes the excess.
     """
-    async with online_shop(rules_version=rules) as (platform, provider, event):
+    async with online_shop() as (platform, provider, event):
         registration, link = await create_held_order(platform, event)
         payment = (await start_online_payment(platform, link))["id"]
         path = f"/v1/registrations/{registration}"
         provider.pay(payment)
         await platform.public.get(f"/r/{link}/paid")
-        (ticket,) = (await platform.organizer.get(path)).json()["registration"]["seats"]
         refunds = platform.service.features.online_payments.refunds
         submit = refunds._submit
 
         async def submit_after_money_moved(*command):
             monkeypatch.setattr(refunds, "_submit", submit)
-            if rules == 10:
-                await platform.organizer.post(f"{path}/transfer", json=BO | {"seat": ticket["number"]})
-            else:
-                await platform.organizer.post(f"{path}/payments", json={"amount_minor": -2500})
+            await platform.organizer.post(f"{path}/payments", json={"amount_minor": -2500})
             return await submit(*command)
 
         monkeypatch.setattr(refunds, "_submit", submit_after_money_moved)
@@ -282,20 +261,12 @@ def refund_deadline(page):
     return datetime.strptime(match[1], "%d %B %Y").replace(tzinfo=UTC)
 
 
-@pytest.mark.parametrize("transfer_all", [True, False])
-async def test_payers_refund_mail_in_test_mode_says_that_no_money_moved(transfer_all):
-    async with running_platform(rules_version=10) as platform:
+@pytest.mark.parametrize("transferred", ["order", "ticket"])
+async def test_payers_refund_mail_in_test_mode_says_that_no_money_moved(transferred):
+    """Ada paid in test mode before the transfer."""
+    async with running_platform(snapshot=f"online/transferred-test-{transferred}") as platform:
         await platform.wait_for_rules_adoption()
-        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        event = await platform.open_event(payment={"online": {}})
-        registration, _, _ = await buy_in_test_mode(platform, event)
-        view = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
-        ticket = {} if transfer_all else {"seat": view["seats"][0]["number"]}
-        path = f"/v1/registrations/{registration}/transfer"
-        assert (await platform.organizer.post(path, json=BO | ticket)).is_success
-        listed = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        (holder,) = [row["id"] for row in listed if row["contact"]["name"] == "Bo"]
-        payment = view["payment"]["money"][0]["reference"]
+        holder, payment = platform.recorded["holder"], platform.recorded["payment"]
         await refund_part(platform, holder, payment)
         await eventually(lambda: has_direct_mails(platform))
         ((to, subject, text),) = series_mails(platform)

@@ -3,8 +3,7 @@ quotas.
 
 `shop.double` is a fake Stripe or Mollie, a buyer's `page` is their checkout there, and `shop.settle()` lets
 webhooks and background work finish. A ticket costs €25, of which a cancellation refunds €20. A dashboard
-refund is one that the organizer makes on the provider's website, bypassing Veltrix. Rules version 10 is the
-decision logic of release 0.7.0.
+refund is one that the organizer makes on the provider's website, bypassing Veltrix.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ import pytest
 from tests.payment_doubles import mollie
 from tests.support.outages import advance_hours, in_simulated_time, stalled_kinds
 from tests.support.payments.refunds import BO
-from tests.support.payments.restores import EVENT, RECORD_STORES, restorable_shop
+from tests.support.payments.restores import EVENT, RECORD_STORES, recorded_shop, restorable_shop
 from tests.support.platform import new_idempotency_key, notices_of
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.domain.mail.kinds import NoticeKind
@@ -142,11 +141,10 @@ async def test_a_waiting_refund_that_fails_is_owed_again(provider):
         assert len(await unresolved_refunds(shop.platform.documents, shop.clock.now_ms())) == 1
 
 
-@pytest.mark.parametrize("rules_version", [10, 11])
 @in_simulated_time
-async def test_a_dispute_cancels_the_refund_that_waits_at_mollie(rules_version):
+async def test_a_dispute_cancels_the_refund_that_waits_at_mollie():
     """The payer must not get the money twice. Other refunds are still sent."""
-    async with restorable_shop("mollie", rules_version) as shop:
+    async with restorable_shop("mollie") as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         shop.double.has_balance = False
         for buyer in (ada, bo):
@@ -256,14 +254,11 @@ async def test_goodwill_refund_in_the_dashboard_can_leave_the_ticket_valid():
 
 
 @in_simulated_time
-async def test_the_organizer_is_asked_to_top_up_under_pinned_rules():
-    """Rules 10 deduct a refund when it begins. It must not be repeated after the upgrade."""
-    async with restorable_shop(rules_version=10) as shop:
-        ada = await shop.buy("Ada")
-        shop.double.has_balance = False
-        await shop.cancel(ada)
+async def test_a_refund_that_waited_under_rules_10_is_sent_once():
+    """Ada cancelled while the account had no balance. Rules 10 deducted a refund when it began."""
+    async with recorded_shop("online/refund-without-balance") as shop:
+        ada = shop.recorded_buyer("Ada")
         assert await waiting_amounts(shop) == [2000]
-        await shop.platform.adopt_newest_rules()
         shop.double.top_up()
         await shop.settle()
         assert await waiting_amounts(shop) == []

@@ -5,7 +5,7 @@ organizer. A `RECORD_STORES` restore resets the payment records but keeps the co
 
 `shop.double` is a fake Stripe or Mollie, a buyer's `page` is their checkout there, and `shop.settle()` lets
 webhooks and background work finish. A ticket costs €25, of which a cancellation refunds €20. A booking covers
-several dates of a series with one payment. Rules version 10 is the decision logic of release 0.7.0.
+several dates of a series with one payment.
 """
 
 from __future__ import annotations
@@ -22,18 +22,24 @@ from tests.support.invoices.business import COMPANY, SELLER, workbook_rows
 from tests.support.outages import advance_hours, in_simulated_time
 from tests.support.payments.refund_files import RefundFileClient
 from tests.support.payments.refunds import cancel_as_attendee
-from tests.support.payments.restores import ALL_STORES, EVENT, RECORD_STORES, Buyer, restorable_shop
+from tests.support.payments.restores import (
+    ALL_STORES,
+    EVENT,
+    RECORD_STORES,
+    Buyer,
+    recorded_shop,
+    restorable_shop,
+)
 from tests.support.platform import EVENT as PLAIN_EVENT
 from tests.support.platform import notices_of, order_body
 from tests.support.series.bookings import book, booking_body, paid_dates
 from tests.support.series.courses import create_course_series
-from veltrix.domain.limits import INVOICE_DEBOUNCE_S, NEWEST_RULES
+from veltrix.domain.limits import INVOICE_DEBOUNCE_S
 from veltrix.features.payments.online.purchases import Purchases
 from veltrix.features.payments.online.refunds import OnlineRefundProcessor
 
 pytestmark = pytest.mark.extended
 
-BOTH_RULES_VERSIONS = pytest.mark.parametrize("rules_version", [NEWEST_RULES, 10])
 PROVIDERS = pytest.mark.parametrize("provider", ["stripe", "mollie"])
 RESTORE_SCOPES = pytest.mark.parametrize("parts", [ALL_STORES, RECORD_STORES], ids=["everything", "records"])
 
@@ -45,13 +51,17 @@ def open_payment_items(report):
 
 
 @pytest.mark.parametrize(
-    ("provider", "rules_version"), [("stripe", NEWEST_RULES), ("mollie", NEWEST_RULES), ("stripe", 10)]
+    ("provider", "is_recorded"), [("stripe", False), ("mollie", False), ("stripe", True)]
 )
 @in_simulated_time
-async def test_restore_records_provider_activity_since_the_backup(provider, rules_version):
-    async with restorable_shop(provider, rules_version) as shop:
+async def test_restore_records_provider_activity_since_the_backup(provider, is_recorded):
+    """In the snapshot, the first four buyers have paid under rules 10."""
+    async with recorded_shop("online/four-buyers") if is_recorded else restorable_shop(provider) as shop:
         shop.double.page_size = 2
-        ada, bo, eve, fay = [await shop.buy(name) for name in ("Ada", "Bo", "Eve", "Fay")]
+        ada, bo, eve, fay = [
+            shop.recorded_buyer(name) if is_recorded else await shop.buy(name)
+            for name in ("Ada", "Bo", "Eve", "Fay")
+        ]
         cleo = await shop.order("Cleo")
         dan = await shop.check_out(await shop.order("Dan"))
         backup = await shop.back_up()
@@ -97,14 +107,13 @@ async def test_restore_records_provider_activity_since_the_backup(provider, rule
         assert await shop.differences() == []
         report = await shop.restore()
         assert (open_payment_items(report), report.counts["refunds_taken_over"]) == ([], 0)
-        assert report.passed or rules_version == 10  # old rules are an open item too
+        assert report.passed
 
 
-@BOTH_RULES_VERSIONS
 @in_simulated_time
-async def test_records_that_are_older_than_the_log_are_completed(rules_version):
+async def test_records_that_are_older_than_the_log_are_completed():
     """A cluster's log still has every command, so nothing is booked twice or reported as open."""
-    async with restorable_shop(rules_version=rules_version) as shop:
+    async with restorable_shop() as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         backup = await shop.back_up()
         cleo = await shop.buy("Cleo", 2)
@@ -149,11 +158,10 @@ async def test_a_refund_that_only_the_log_knows_is_sent(provider):
         assert await shop.balance(ada) == ("cancelled", 500)
 
 
-@BOTH_RULES_VERSIONS
 @in_simulated_time
-async def test_reconciliation_waits_for_an_unreachable_provider_without_double_refunds(rules_version):
+async def test_reconciliation_waits_for_an_unreachable_provider_without_double_refunds():
     """If the organizer unknowingly repeats a lost refund, it is not sent and is reported as a problem."""
-    async with restorable_shop(rules_version=rules_version) as shop:
+    async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
         bo = await shop.buy("Bo")
         cleo = await shop.order("Cleo")
@@ -210,11 +218,10 @@ async def test_a_forgotten_checkout_may_be_paid_after_the_restore(provider):
         assert await shop.differences() == []
 
 
-@BOTH_RULES_VERSIONS
 @in_simulated_time
-async def test_a_hold_ends_although_only_the_log_knows_its_checkout(rules_version):
+async def test_a_hold_ends_although_only_the_log_knows_its_checkout():
     """Money that arrives after the expiry is treated as a late payment."""
-    async with restorable_shop(rules_version=rules_version) as shop:
+    async with restorable_shop() as shop:
         ada = await shop.order("Ada")
         response = await book(shop.platform, booking_body(await paid_dates(shop.platform, [5, 5])))
         links = [date["link"] for date in response.json()["dates"]]
@@ -323,16 +330,14 @@ async def test_a_refund_of_several_dates_is_not_repeated_after_a_restore():
         assert shop.refunds(dates[0]) == [6000]
 
 
-@pytest.mark.parametrize(("rules_version", "rest"), [(NEWEST_RULES, [5000]), (10, [1000, 2000, 2000])])
 @in_simulated_time
-async def test_a_refund_of_several_dates_leaves_out_what_the_dashboard_has_refunded(rules_version, rest):
-    """Under rules 10, each date is refunded separately, as in release 0.7.0."""
-    async with restorable_shop(rules_version=rules_version) as shop:
+async def test_a_refund_of_several_dates_leaves_out_what_the_dashboard_has_refunded():
+    async with restorable_shop() as shop:
         dates = await paid_booking(shop)
         shop.double.refund_in_dashboard(dates[0].page, 1000)
         await shop.settle()
         await cancel_together(shop, dates)
-        assert shop.refunds(dates[0]) == [1000, *rest]
+        assert shop.refunds(dates[0]) == [1000, 5000]
 
 
 @in_simulated_time
@@ -446,12 +451,11 @@ async def test_restore_works_with_a_narrow_key_and_skips_other_installations():
         assert json.dumps(report.to_json())
 
 
-@BOTH_RULES_VERSIONS
 @PROVIDERS
 @in_simulated_time
-async def test_a_refund_in_the_dashboard_is_not_made_again(provider, rules_version):
+async def test_a_refund_in_the_dashboard_is_not_made_again(provider):
     """The dashboard refund is deducted from later refunds, whether or not its webhook has arrived."""
-    async with restorable_shop(provider, rules_version) as shop:
+    async with restorable_shop(provider) as shop:
         ada, bo = await shop.buy("Ada", 2), await shop.buy("Bo", 2)
         shop.double.refund_in_dashboard(ada.page, 2000)
         await shop.settle()
@@ -466,11 +470,10 @@ async def test_a_refund_in_the_dashboard_is_not_made_again(provider, rules_versi
         assert await shop.differences() == []
 
 
-@BOTH_RULES_VERSIONS
 @in_simulated_time
-async def test_a_refund_that_the_organizer_has_recorded_is_not_booked_again(rules_version):
+async def test_a_refund_that_the_organizer_has_recorded_is_not_booked_again():
     """Earlier releases asked organizers to record refunds from the dashboard by hand."""
-    async with restorable_shop(rules_version=rules_version) as shop:
+    async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
         await shop.post(f"/v1/registrations/{ada.id}/payments", amount_minor=-1000)
         shop.double.refund_in_dashboard(ada.page, 1000)
@@ -506,12 +509,16 @@ async def test_an_unknown_payer_is_exported_and_erased():
         assert open_payment_items(await shop.restore()) == [("unknown_payment", None, 2500)]
 
 
-@BOTH_RULES_VERSIONS
+@pytest.mark.parametrize("is_recorded", [False, True])
 @in_simulated_time
-async def test_the_payer_is_named_for_a_refunded_ticket_that_was_transferred(rules_version):
-    async with restorable_shop(rules_version=rules_version) as shop:
-        cyd = await shop.buy("Cyd")
-        await shop.post(f"/v1/registrations/{cyd.id}/transfer", contact=order_body("Gus")["contact"])
+async def test_the_payer_is_named_for_a_refunded_ticket_that_was_transferred(is_recorded):
+    """The snapshot has the same sale and transfer under rules 10, which did not record the payer."""
+    async with recorded_shop("online/transferred-order") if is_recorded else restorable_shop() as shop:
+        if is_recorded:
+            cyd = shop.recorded_buyer("Cyd")
+        else:
+            cyd = await shop.buy("Cyd")
+            await shop.post(f"/v1/registrations/{cyd.id}/transfer", contact=order_body("Gus")["contact"])
         backup = await shop.back_up()
         shop.double.refund_in_dashboard(cyd.page, 2500)
         assert open_payment_items(await shop.restore(backup)) == [

@@ -10,9 +10,8 @@ import pytest
 from tests.support.console.browsing import signed_in
 from tests.support.journal import platform_journal_problems
 from tests.support.outages import in_simulated_time
-from tests.support.payments.restores import restorable_shop
+from tests.support.payments.restores import recorded_shop, restorable_shop
 from tests.support.platform import notices_of, order_body
-from veltrix.domain.limits import NEWEST_RULES
 
 PROVIDERS = pytest.mark.parametrize("provider", ["stripe", "mollie"])
 DISPUTE_TASKS = {"disputes", "lost_disputes", "refunds", "failed_refunds"}
@@ -123,16 +122,11 @@ async def test_inquiry_moves_no_money_and_shows_advice_for_each_status():
 @PROVIDERS
 @in_simulated_time
 async def test_disputes_from_earlier_rules_are_booked_after_the_upgrade(provider):
-    """A loss that was recorded as a refund does not count twice."""
-    async with restorable_shop(provider, rules_version=11) as shop:
-        ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
-        for buyer in (ada, bo):
-            await lose_dispute(shop, buyer)
-            await shop.cancel(buyer)
-        await shop.post(f"/v1/registrations/{bo.id}/payments", amount_minor=-2000)
-        await shop.stop()
-        shop._rules_version = NEWEST_RULES
-        await shop.start_again()
+    """Under rules 11, the organizer lost Ada's and Bo's disputes, and both cancelled.
+
+    Bo's loss was recorded as a refund of €20, and does not count twice.
+    """
+    async with recorded_shop(f"online/lost-disputes-{provider}", provider) as shop:
         assert await totals(shop) == {"returned": 2000, "withdrawn": 3000}
         assert await shop.tasks() & DISPUTE_TASKS == set()
         assert await platform_journal_problems(shop.platform) == []

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from tests.support.console.browsing import signed_in
 from tests.support.outages import in_simulated_time
-from tests.support.payments.restores import balance, restorable_shop
+from tests.support.payments.restores import balance, recorded_shop, restorable_shop
 from tests.support.platform import new_idempotency_key
 
 pytestmark = pytest.mark.extended
@@ -158,14 +158,9 @@ async def test_a_payment_without_evidence_is_reversed_only_on_confirmation():
 
 
 @in_simulated_time
-async def test_a_test_key_sells_under_pinned_rules_and_is_reversed_afterwards():
-    """Rules version 12 does not distinguish test money."""
-    async with restorable_shop(rules_version=12) as shop:
-        await shop.connect("rk_test_1")
-        assert await shop.balance(await shop.buy("Trial")) == ("confirmed", 2500)
-        await shop.stop()
-        shop._rules_version = 13
-        await shop.start_again()
+async def test_a_sale_with_a_test_key_under_rules_12_is_reversed():
+    """Rules 12 did not distinguish test money, and confirmed an order that was paid with it."""
+    async with recorded_shop("online/sale-with-test-key") as shop:
         await shop.skip_days(5)
         assert await cash_minor(shop) == 0
 
