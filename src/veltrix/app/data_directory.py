@@ -53,6 +53,8 @@ class Restoring(msgspec.Struct, frozen=True, omit_defaults=True):
     pause_sales: bool = False
     skip_after_ms: int | None = None
     suspend_access: bool = False
+    undecided: tuple[tuple[int, int, int], ...] = ()
+    """The partition, first offset and end of the commands to list (`undecided.py`)."""
 
 
 class Moved(msgspec.Struct, frozen=True):

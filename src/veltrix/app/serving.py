@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
@@ -22,17 +23,24 @@ from veltrix.app.http_processes.parent import HttpProcesses
 from veltrix.app.http_server import listen_on, monitored_event_loop, serve_http, uncancel, with_cors
 from veltrix.app.machine import http_processes_of
 from veltrix.app.notice_process.parent import NoticeProcess
+from veltrix.app.process import notify_systemd
 from veltrix.app.replica.fencing import unless_superseded
 from veltrix.app.replica.setup import checked_replica
 from veltrix.app.replica.upkeep import upkeep
+from veltrix.app.sealed_history import prepare_history
 from veltrix.config import Config
 from veltrix.domain import limits
+from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Unavailable
 
 if TYPE_CHECKING:
     from veltrix.app.embedded import Platform
 
 _HTTP_PROCESSES_FOR_NOTICE_PROCESS: Final = 2  # with fewer, the main process sends the notices
+_PROGRESS_INTERVAL_S: Final = 2.0
+_START_EXTENSION_US: Final = 900 * 10**6
+
+_log = get_logger("serve")
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +54,21 @@ class Started:
     """How mail is delivered: `smtp`, or `spool` for files in a directory."""
     sign_in_url: str
     """The sign-in link that creates the first owner account; empty if an account exists."""
+
+
+class _StartProgress:
+    """Logs the progress of long work before the start, and asks systemd to keep waiting."""
+
+    def __init__(self) -> None:
+        self._step = ""
+        self._logged_s = 0.0
+
+    def __call__(self, step: str, done: int, total: int) -> None:
+        now_s = time.monotonic()
+        if step != self._step or now_s - self._logged_s >= _PROGRESS_INTERVAL_S:
+            self._step, self._logged_s = step, now_s
+            _log.info("preparing_history", step=step, done=done, total=total)
+            notify_systemd(f"EXTEND_TIMEOUT_USEC={_START_EXTENSION_US}")
 
 
 @asynccontextmanager
@@ -109,6 +132,7 @@ async def _serve(config: Config, ready: Callable[[Started], None] | None) -> Non
         data.refuse_outdated()
         if replica is not None:
             check_files(data.path)  # the first upload would copy any damage into the replica
+        await prepare_history(data, _StartProgress())
         data.note_version()
         migrate_uploads_to_files(data.path)  # moves uploads that old releases stored in SQLite into files
         port = listener.getsockname()[1]

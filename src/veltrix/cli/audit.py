@@ -50,8 +50,9 @@ def _print(report: AuditReport, seconds: float) -> None:
 
     out = console()
     rows = ", ".join(f"{count:,} {table}" for table, count in report.rows.items())
+    replayed = report.commands - report.sealed - report.awaiting_seal
     out.print(
-        f"Replayed {report.commands:,} commands of {report.partitions:,} partition(s) in {seconds:.1f} s"
+        f"Replayed {replayed:,} commands of {report.partitions:,} partition(s) in {seconds:.1f} s"
         + (f"; {report.quarantined:,} quarantined" if report.quarantined else ""),
         soft_wrap=True,
     )
@@ -81,6 +82,10 @@ def _print(report: AuditReport, seconds: float) -> None:
 def _verified_statements(report: AuditReport) -> Iterator[str]:
     """Yield the statements that a passed audit has verified."""
     yield "the ledger matches the log"
+    if report.sealed:
+        yield f"{report.sealed:,} sealed decision(s) match their seal"
+    if report.awaiting_seal:
+        yield f"the facts of {report.awaiting_seal:,} decision(s) by older rules are ready to be sealed"
     # A log that replaces a lost one begins with a checkpoint of the state. Earlier commands cannot be
     # replayed, so their facts are checked instead.
     if report.before_checkpoint:

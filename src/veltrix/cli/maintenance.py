@@ -467,6 +467,7 @@ def _print_restore(report: RestoreReport, config: Config, *, as_json: bool) -> N
         f"published ones, repeated {report.erasures:,} erasures.",
         soft_wrap=True,
     )
+    _print_undecided(report)
     data_option = "" if config.clustered else f" --data {shlex.quote(str(config.data.directory))}"
     if advice := _held_notices_advice(report, data_option):
         print_line(advice)
@@ -491,6 +492,21 @@ def _print_restore(report: RestoreReport, config: Config, *, as_json: bool) -> N
         print_line(f"VERDICT FAIL: {report.reason}", style="bold red")
     if report.can_start and is_trial(config):
         print_text(f"This trial copy contacts nobody. To see it: veltrix serve --port 8081{data_option}")
+
+
+def _print_undecided(report: RestoreReport) -> None:
+    from veltrix.domain.limits import BASE_RULES
+
+    if not report.undecided:
+        return
+    print_line(
+        f"{report.undecided:,} command(s) were sent to older rules, and the ledger had not decided them. "
+        f"Rules {BASE_RULES} did, so their senders may have seen other results:"
+    )
+    for command in report.undecided_commands:
+        print_line(f"  {command.at} {command.organizer} {command.kind} {command.subject}: {command.result}")
+    if unlisted := report.undecided - len(report.undecided_commands):
+        print_line(f"  and {unlisted:,} more")
 
 
 def _held_notices_advice(report: RestoreReport, data_option: str) -> str:

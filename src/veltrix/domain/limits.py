@@ -670,6 +670,7 @@ RESTORE_SKIPPED_TICKETS_MIN: Final = 10_000
 RESTORE_SKIPPED_TICKETS_PER_S: Final = 5  # ticket numbers skipped per second of the event's age
 RESTORE_SKIPPED_TICKETS_MAX: Final = 900_000_000  # forms and wallets take nine digits
 RESTORE_SKIPPED_KEYS: Final = 2**30  # at least
+RESTORE_UNDECIDED_LISTED: Final = 100  # commands that a restore lists because newer rules decided them
 RESTORE_HOLDER_FLOOR_MIN: Final = 1_000  # replays depend on this limit and the next
 RESTORE_HOLDER_FLOOR_MAX: Final = 900_000_000  # wallets take nine digits
 REPLICA_SYNC_S: Final = 1.0

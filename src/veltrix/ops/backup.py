@@ -31,6 +31,7 @@ from veltrix.adapters.sqlite.faults import corruption_error, is_damaged
 from veltrix.adapters.sqlite.uploaded_files import FILES, needed_names
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.problems.storage import FAILED_BACKUP, LATEST_BACKUP
+from veltrix.app.sealed_history import audit_copy
 from veltrix.config import Config
 from veltrix.ops.audit import AuditReport, Step
 from veltrix.ops.temporary_stores import audit_on_disk
@@ -232,7 +233,9 @@ async def _audit_copy(directory: Path, step: Step) -> AuditReport:
     try:
         ledger = await SqliteLedger.open(directory / "ledger.db", read_only=True)
         try:
-            return await audit_on_disk(with_generation_offsets(log), ledger, step, parent=directory)
+            report = await audit_on_disk(with_generation_offsets(log), ledger, step, parent=directory)
+            report.add_problem(await audit_copy(directory, ledger))
+            return report
         finally:
             await ledger.close()
     finally:

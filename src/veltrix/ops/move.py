@@ -1,6 +1,6 @@
 """`veltrix move`: copies a single-machine deployment into an empty cluster, keeping ids, offsets and times.
 
-1. Check that the data directory is not locked, that the cluster is empty, and that none of its services run.
+1. Lock the data directory and seal its history. Check that the cluster is empty, and that no service runs.
 2. Mark the cluster's ledger as being imported, so that no process uses it (`DatabaseImport.mark`).
 3. Copy the command log, record by record, to the same partition, offset and append time, and read it back.
 4. Copy encryption keys, ledger, notices and API keys, and compare every row.
@@ -32,9 +32,9 @@ from veltrix.adapters.sqlite import DataDirectoryLock, SqliteLedger, SqliteLog
 from veltrix.adapters.sqlite.dump import Dump
 from veltrix.app.data_directory import DataDirectory, Moved
 from veltrix.app.engines import kafka_settings, open_etcd, open_postgres, postgres_settings
+from veltrix.app.sealed_history import prepare_history
 from veltrix.config import Config
 from veltrix.domain import limits
-from veltrix.domain.facts import NumberedFact
 from veltrix.ops.audit import Row, Step
 from veltrix.ops.temporary_stores import audit_on_disk
 from veltrix.ports.errors import Mismatch
@@ -95,6 +95,8 @@ async def move(config: Config, source: Path, command: str, step: Step) -> MoveRe
     data.refuse_lost_files()
     async with AsyncExitStack() as stack:
         stack.enter_context(DataDirectoryLock(source))
+        if data.moved is None:
+            await prepare_history(data, step)
         operation = await _Move.open(stack, config, data, command, step)
         return await operation.run()
 
@@ -379,9 +381,6 @@ class _CompletedLedgerView:
             async for row in rows:
                 if row[0] != "partitions":
                     yield row
-
-    async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
-        return await self.ledger.facts(partition, after_seq, limit)
 
     async def decisions(self, partition: int, from_offset: int, limit: int) -> list[StoredDecision]:
         return await self.ledger.decisions(partition, from_offset, limit)

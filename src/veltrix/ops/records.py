@@ -19,11 +19,11 @@ from veltrix.app.data_directory import DataDirectory
 from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Decision
-from veltrix.ops.replay import state_at
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
 from veltrix.ports.ledger import Ledger, LedgerRows
 from veltrix.ports.log import Log
 from veltrix.services.processing.batch import decide_batch, quarantine_reasons, read_entries
+from veltrix.services.processing.folding import state_at
 from veltrix.services.processing.loading import load_state
 
 BY_OPERATOR: Final = "skipped by an operator"

@@ -39,6 +39,7 @@ if TYPE_CHECKING:
 async def audit(config: Config, progress: Step) -> AuditReport:
     """Audit the ledger, the draws, the journal and the vault of the data directory or the cluster."""
     from veltrix.adapters.drand.signatures import is_valid_signature
+    from veltrix.app.sealed_history import audit_copy
     from veltrix.domain.draws.protocol import QUICKNET
     from veltrix.ops.draw_audit import DrawAudit
     from veltrix.ops.temporary_stores import audit_on_disk  # imported lazily: it loads the in-memory ledger
@@ -61,6 +62,7 @@ async def audit(config: Config, progress: Step) -> AuditReport:
             queries = ledger = await sqlite.SqliteLedger.open(directory / "ledger.db", read_only=True)
             stack.push_async_callback(ledger.close)
             report = await audit_on_disk(with_generation_offsets(log), ledger, progress, draws.read)
+            report.add_problem(await audit_copy(directory, ledger))
         report.add_draws(draws)
         if report.passed:
             report.add_journal(await audit_journal(config, queries, log.identity.partitions, progress))

@@ -12,6 +12,7 @@ from itertools import islice
 from typing import NamedTuple, Protocol
 
 from veltrix.domain.outcomes import Decision
+from veltrix.ports.errors import Mismatch
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +27,16 @@ class Seal:
     sha256: str
 
 
+class BrokenSeal(Mismatch):
+    """Sealed history differs from its seal."""
+
+    def __init__(self, partition: int) -> None:
+        super().__init__(
+            f"the sealed decisions and facts of partition {partition} differ from their seal; "
+            "restore a backup that passes veltrix audit"
+        )
+
+
 class StoredDecision(NamedTuple):
     """A decision with its facts, in the bytes in which they were stored."""
 
@@ -37,7 +48,7 @@ class History(Protocol):
     """Reads decisions, facts and seals."""
 
     async def decisions(self, partition: int, from_offset: int, limit: int) -> list[StoredDecision]:
-        """Return the decisions from an offset on, in order. Offsets jump where a log was replaced."""
+        """Return up to `limit` decisions from an offset on, in order. Offsets jump where a log was lost."""
         ...
 
     async def seals(self) -> dict[int, Seal]:

@@ -350,10 +350,6 @@ class LedgerRows(History, Protocol):
         """
         ...
 
-    async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
-        """Return committed facts with a greater sequence number, in order."""
-        ...
-
     async def quarantined(self, partition: int) -> dict[int, str]:
         """Return the offset and reason of each quarantined record, which a replay needs as input."""
         ...

@@ -32,7 +32,7 @@ class SnapshotTrackingLedger:
 
     def __init__(self, ledger: MemoryLedger, extra_columns: int) -> None:
         self.ledger = ledger
-        self.facts = ledger.facts
+        self.decisions, self.seals = ledger.decisions, ledger.seals
         self.extra_columns = extra_columns
         self.was_read = False
         self.is_open = False

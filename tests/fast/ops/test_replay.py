@@ -1,18 +1,38 @@
-"""Tests that audits and restores reproduce the lost VAT histories of release 1.1.0, and nothing else."""
+"""Tests that the audit tolerates the VAT histories that release 1.1.0 lost, and nothing else.
 
-from copy import deepcopy
+In the snapshot, Ada and Bo ordered at 19%. The rate then became 7% for new sales only, which the event's row
+has forgotten.
+"""
+
+import asyncio
+from contextlib import asynccontextmanager
+from unittest.mock import AsyncMock, patch
 
 import pytest
 
 from tests.support.invoices.business import post_payment
-from tests.support.invoices.lost_vat import LOSING_RULES, damaged_event, restart, update
 from tests.support.platform import running_platform
-from veltrix.adapters.memory import MemoryCoordinator, MemoryLedger
 from veltrix.domain.events.event import VatHistory
+from veltrix.domain.history.vat import without_vat_history
 from veltrix.domain.values import replace
-from veltrix.formats.encoding.wire import encode_fact
+from veltrix.features.upgrades.vat_repair import VatRepair
 from veltrix.ops.audit import audit
-from veltrix.ops.restoring.repair import Stores, repair
+
+SETTLED_S = 5
+
+
+@asynccontextmanager
+async def before_the_repair(*, has_history=False):
+    """Yield a platform that sells but is never repaired. With `has_history`, the row has lost nothing."""
+    with patch.object(VatRepair, "_repair", AsyncMock()):
+        async with running_platform(snapshot="vat/lost", deciding=False) as platform:
+            if has_history:
+                events = [numbered.fact.event_after for numbered in await platform.ledger.facts(0, 0, 100)]
+                *_, event = filter(None, events)
+                platform.ledger._tables.events[event.id].event = event
+            await platform.start_processing()
+            await platform.wait_for_rules_adoption()
+            yield platform
 
 
 async def audit_of(platform):
@@ -31,14 +51,29 @@ def change_ticket(order):
     order.items = (replace(order.items[0], holder=2),)
 
 
+@pytest.mark.parametrize(("has_history", "rate_bp"), [(False, 700), (True, 1900)])
+async def test_commands_between_the_seal_and_the_repair_are_replayed_with_the_row_that_they_saw(
+    has_history, rate_bp
+):
+    async with before_the_repair(has_history=has_history) as platform:
+        event, ada = platform.recorded["event"], platform.recorded["ada"]
+        await post_payment(platform, ada, 100)
+        (charge,) = (await platform.ledger.registration(ada)).account.charges
+        assert [rate for rate, _ in charge.rates] == [rate_bp]
+        assert (await audit_of(platform)).passed
+
+        (await platform.organizer.patch(f"/v1/events/{event}", json={"title": "Renamed"})).raise_for_status()
+        assert (await audit_of(platform)).passed
+
+
 @pytest.mark.parametrize(
     "falsify",
     [change_charge(amount_minor=100), change_charge(rates=((500, 1),)), change_ticket],
     ids=["amount", "rate", "ticket"],
 )
 async def test_the_audit_finds_an_order_that_is_falsified_in_both_its_row_and_its_fact(falsify):
-    async with running_platform(rules_version=LOSING_RULES) as platform:
-        _, ada, _ = await damaged_event(platform)
+    async with before_the_repair() as platform:
+        ada = platform.recorded["ada"]
         assert (await audit_of(platform)).passed
         commit = platform.ledger.commit
 
@@ -56,9 +91,8 @@ async def test_the_audit_finds_an_order_that_is_falsified_in_both_its_row_and_it
 
 
 async def test_the_audit_finds_a_history_that_was_never_recorded():
-    async with running_platform(rules_version=LOSING_RULES) as platform:
-        event, _, _ = await damaged_event(platform)
-        await restart(platform, stores_vat=True)
+    async with before_the_repair() as platform:
+        event = platform.recorded["event"]
         commit = platform.ledger.commit
 
         async def falsified_commit(changes):
@@ -72,37 +106,10 @@ async def test_the_audit_finds_a_history_that_was_never_recorded():
 
 
 async def test_the_audit_accepts_no_loss_after_the_repair():
-    async with running_platform(rules_version=LOSING_RULES) as platform:
-        _, ada, _ = await damaged_event(platform)
-        await update(platform)
+    async with running_platform(snapshot="vat/lost") as platform:
+        await platform.wait_for_rules_adoption()
+        await asyncio.sleep(SETTLED_S)
         assert (await audit_of(platform)).passed
-        await restart(platform)
-        await post_payment(platform, ada, 100)
-        assert not (await audit_of(platform)).passed
-
-
-async def test_a_restore_repeats_the_published_facts_from_any_backup(monkeypatch):
-    commits, commit = [], MemoryLedger.commit
-
-    async def recorded_commit(ledger, changes):
-        await commit(ledger, changes)
-        commits.append(deepcopy(changes))
-
-    async def read_published(_partition, after_seq):
-        return {fact.seq: encode_fact(fact) for fact in await platform.ledger.facts(0, after_seq, 100)}
-
-    with monkeypatch.context() as patch:
-        patch.setattr(MemoryLedger, "commit", recorded_commit)
-        async with running_platform(rules_version=LOSING_RULES) as platform:
-            await damaged_event(platform)
-            await update(platform)
-    for count in range(len(commits)):
-        backup = MemoryLedger()
-        for changes in commits[:count]:
-            await backup.take_over(0, changes.term, "backup", platform.log.identity)
-            await backup.commit(changes)
-        coordinator = MemoryCoordinator(platform._cluster)
-        stores = platform.log, backup, platform.notices, platform.vault, coordinator, platform.feed
-        report = await repair(Stores(*stores, read_published), lambda *_: None)
-        assert (report.reason, report.audit) == ("", "PASS")
-        assert report.compared == sum(len(changes.facts) for changes in commits[count:])
+        row = platform.ledger._tables.events[platform.recorded["event"]]
+        row.event = without_vat_history(row.event)
+        assert (await audit_of(platform)).difference.table == "events"

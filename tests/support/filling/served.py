@@ -22,8 +22,10 @@ from veltrix.adapters.sqlite import AccessFile
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.clocks import ClusterClock
 from veltrix.app.cluster import RunningProcess, run
+from veltrix.app.data_directory import DataDirectory
 from veltrix.app.embedded import Platform, embedded
 from veltrix.app.engines import ServiceKind
+from veltrix.app.sealed_history import prepare_history
 from veltrix.config import Config, load
 from veltrix.foundation.web.authentication import new_api_key
 from veltrix.foundation.web.routing import Router
@@ -115,6 +117,7 @@ async def clients(**options: Any) -> AsyncIterator[ClientFactory]:
 @asynccontextmanager
 async def served(config: Config, *, decides: bool = True) -> AsyncIterator[ClientFactory]:
     """Serve a platform. If `decides` is false, only the registration service runs."""
+    await prepare_history(DataDirectory.of(config), lambda *_: None)
     async with embedded(config, 8080) as platform, started(platform, decides=decides) as connect:
         yield connect
 

@@ -14,8 +14,8 @@ from tests.support.invoices.lost_vat import LOSING_RULES
 from tests.support.platform import new_idempotency_key
 from veltrix.adapters.sqlite import SqliteLedger
 from veltrix.app.embedded import embedded
+from veltrix.domain.history.vat import without_vat_history
 from veltrix.domain.values import replace
-from veltrix.ops.replay import without_vat_history
 from veltrix.ports.ledger import Changes
 
 PAID_AT_DOOR = PAID_EVENT | {"payment": {"at_door": True}}

@@ -5,8 +5,8 @@ import asyncio
 from tests.support.invoices.business import SELLER, TAXED_EVENT, register_buyer, request_invoice
 from tests.support.storage import serializing
 from veltrix.adapters.memory import MemoryLedger
+from veltrix.domain.history.vat import without_vat_history
 from veltrix.domain.values import replace
-from veltrix.ops.replay import without_vat_history
 
 LOSING_RULES = 14
 SETTLED_S = 5

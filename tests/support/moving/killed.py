@@ -115,13 +115,14 @@ def _writes(arguments: tuple[Any, ...]) -> bool:
 
 
 def _stop_when_open() -> None:
-    """Let `veltrix serve` only open, upgrade and close its files: the rest takes seconds."""
+    """Let `veltrix serve` only open, upgrade, seal and close its files: the rest takes seconds."""
     from veltrix.app import serving
     from veltrix.app.embedded import embedded
 
     async def serve(config: Any, **_: Any) -> None:
         serving.DataDirectory.of(config).refuse_incomplete()
         with serving.DataDirectoryLock(config.data.directory):
+            await serving.prepare_history(serving.DataDirectory.of(config), lambda *_: None)
             async with embedded(config, 0):
                 pass
 

@@ -33,6 +33,7 @@ from veltrix.ports.log import LogIdentity, LogRecord
 from veltrix.ports.members import Member
 from veltrix.ports.notification.settings import Endpoint, NoticeTemplate, SigningSecret, Suppression
 from veltrix.services.processing.batch import collect_changes, forget_touched, merge
+from veltrix.services.processing.sealing import seal_ledger
 
 if TYPE_CHECKING:
     from tests.support.platform import Platform
@@ -111,6 +112,7 @@ async def load_snapshot(platform: Platform, snapshot: Snapshot, provider: Any = 
         await platform.journal_store.append(
             number, Cursor(), partition.journal.cursor, _journal_batch(partition.journal)
         )
+    await seal_ledger(platform.ledger, lambda *_: None)
     for event in snapshot.events_without_vat_history:
         row = platform.ledger._tables.events[event]
         row.event = replace(row.event, vat=VatHistory())

@@ -51,6 +51,12 @@ class Release:
             for member in filter(tarfile.TarInfo.isfile, archive):
                 _extract(archive, member, directory)
 
+    def unpack_backup(self, directory: Path) -> None:
+        """Write the directory that `veltrix backup` made."""
+        with tarfile.open(self.folder / "backup.tar.xz") as archive:
+            for member in filter(tarfile.TarInfo.isfile, archive):
+                _extract(archive, member, directory)
+
     def unpack_replica(self, directory: Path) -> None:
         """Write the folder `replica` and the exported master key `saved-key`."""
         with tarfile.open(self.folder / "replica.tar.xz") as archive:
@@ -67,25 +73,26 @@ class Release:
 
     def users(self, deployment: str) -> dict[str, dict[str, str]]:
         """Return each user's authentication headers by name."""
-        users: dict[str, dict[str, str]] = self._metadata(deployment)["users"]
+        users: dict[str, dict[str, str]] = self.metadata(deployment)["users"]
         return users
 
     def time_ms(self, deployment: str) -> int:
         """Return the time at which the responses were recorded."""
-        return int(self._metadata(deployment)["time_ms"])
+        return int(self.metadata(deployment)["time_ms"])
 
     def beacon_key(self, deployment: str) -> str | None:
         """Return the public key of the fake randomness beacon for draws, or None if the recording has
         none.
         """
-        return self._metadata(deployment).get("beacon_key")
+        return self.metadata(deployment).get("beacon_key")
 
     def provider_state(self, deployment: str) -> dict[str, Any] | None:
         """Return the payment provider's state, or None if the recording has none."""
         file = self.folder / f"{deployment}-provider.json.xz"
         return json.loads(lzma.decompress(file.read_bytes())) if file.exists() else None
 
-    def _metadata(self, deployment: str) -> Any:
+    def metadata(self, deployment: str) -> Any:
+        """Return everything that was noted with the recording."""
         return json.loads((self.folder / f"{deployment}.json").read_text("utf-8"))
 
     def commands(self) -> dict[int, list[LogRecord]]:

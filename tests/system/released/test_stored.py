@@ -60,9 +60,13 @@ from veltrix.adapters.kafka import inspect_topics
 from veltrix.adapters.kafka.log_copy import LogCopy
 from veltrix.adapters.postgres import PostgresNotices
 from veltrix.adapters.postgres.roles import OWNER
+from veltrix.app.data_directory import DataDirectory
 from veltrix.app.engines import ServiceKind, kafka_settings
 from veltrix.app.prepare import prepare
 from veltrix.config import Config
+from veltrix.ops.backup import back_up
+from veltrix.ops.restoring.backup_copy import copy_backup
+from veltrix.ops.restoring.restore import restore as complete_restore
 from veltrix.ops.stores import audit
 
 Headers = dict[str, str]
@@ -96,7 +100,7 @@ def cluster_settings(release: Release) -> Iterator[str]:
 
 
 async def run_audit(config: Config) -> int:
-    """Assert that the audit passes, and return the number of replayed commands."""
+    """Assert that the audit passes, and return the number of commands."""
     report = await audit(config, lambda *_: None)
     assert report.passed, report.to_json()
     assert report.vault and report.vault.decrypted, report.vault
@@ -153,6 +157,29 @@ async def test_released_data_directory_reads_the_same_and_accepts_registrations(
         async with served(config) as connect:
             await assert_can_register(connect(**organizer))
         assert await run_audit(config) > command_count
+
+
+@pytest.mark.alike(every=len(RELEASES) - 1)  # the previous and the oldest
+async def test_released_data_is_backed_up_before_its_seal_and_restored(
+    release: Release, embedded_settings: str, tmp_path: Path
+):
+    """This is the backup with which `veltrix setup` begins an update."""
+    async with moved_clock() as clock:
+        clock.set(release.time_ms("embedded"))
+        (tmp_path / "new").mkdir()
+        old, config = config_of(tmp_path, embedded_settings), config_of(tmp_path / "new", embedded_settings)
+        release.unpack_embedded(old.data.directory)
+        backup = await back_up(old, tmp_path / "backups", None, None, lambda *_: None)
+        assert backup.audit.passed and backup.audit.awaiting_seal, backup.audit
+
+        copy_backup(DataDirectory.of(config), backup.directory, None, lambda *_: None)
+        report = await complete_restore(config, lambda *_: None)
+
+        assert (report.reason, report.audit, report.undecided) == ("", "PASS", 0)
+        organizer = bearer(await new_key(config, ORGANIZER, FULL_SCOPES))
+        async with served(config) as connect:
+            await assert_can_register(connect(**organizer))
+        await run_audit(config)
 
 
 @pytest.mark.slow

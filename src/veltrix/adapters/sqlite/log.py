@@ -21,6 +21,7 @@ from veltrix.adapters.sqlite.clock import WallClock
 from veltrix.adapters.sqlite.database import Database, DatabaseKind, Synchronous
 from veltrix.adapters.sqlite.faults import error_text, file_error
 from veltrix.adapters.sqlite.log_tail import Tail, limit_batch_bytes
+from veltrix.adapters.sqlite.schema import NO_SEALS
 from veltrix.adapters.sqlite.writer import Writer, bulk_insert
 from veltrix.domain import limits
 from veltrix.ports.errors import LogBehind, Mismatch, PortError, Rejected, Unavailable
@@ -30,7 +31,9 @@ from veltrix.ports.system import Clock
 PARTITION_SHIFT: Final = 48
 _OFFSET_MASK: Final = (1 << PARTITION_SHIFT) - 1
 
-KIND = DatabaseKind(name="log", application_id=0x56_4C_54_01, version=1, schema="log")
+KIND = DatabaseKind(
+    name="log", application_id=0x56_4C_54_01, version=1, schema="log", fallback_queries={"seals": NO_SEALS}
+)
 
 _Row = tuple[int, int, bytearray, str, str]
 _INSERT = "INSERT INTO records (id, append_ms, value, trace, reply_to)"

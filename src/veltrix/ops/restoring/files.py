@@ -11,6 +11,8 @@ from collections.abc import Iterator
 from contextlib import closing, suppress
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from veltrix.adapters.sqlite import DataDirectoryLock
 from veltrix.adapters.sqlite.database import single_row
 from veltrix.adapters.sqlite.faults import is_damaged
@@ -21,7 +23,10 @@ from veltrix.app.data_directory import DataDirectory, Restoring
 from veltrix.app.problems.storage import LATEST_BACKUP
 from veltrix.app.replica.fencing import refuse_retired
 from veltrix.app.replica.setup import replica_of
+from veltrix.app.sealed_history import copy_up_to_end_of_log
+from veltrix.app.undecided import find_undecided
 from veltrix.config import Config
+from veltrix.ops.audit import Step
 from veltrix.ops.backup import VAULT, copy_file, copy_uploads
 from veltrix.ops.restoring.download import (
     download_latest,
@@ -32,7 +37,7 @@ from veltrix.ops.restoring.download import (
 from veltrix.ports.errors import Mismatch
 
 
-async def replace_files(config: Config) -> dict[str, str]:
+async def replace_files(config: Config, progress: Step) -> dict[str, str]:
     """Replace unusable databases, and return the action taken per file. Old files are renamed."""
     data = DataDirectory.of(config)
     actions = {}
@@ -46,20 +51,22 @@ async def replace_files(config: Config) -> dict[str, str]:
         is_replayable = generation == 0
         rebuildable = ["journal.db", "coordinator.db", *(["ledger.db"] if is_replayable else [])]
         # A marker file records an unfinished restore, and the backup from which the files were copied.
-        marker = data.restoring
-        is_from_backup = marker is not None and bool(marker.backup)
+        marker = data.restoring or Restoring()
+        is_from_backup = bool(marker.backup)
         # Side databases hold data that is not in the log, such as team members, and cannot be rebuilt.
-        for name in (*SIDE_DATABASES, *rebuildable):
-            if (data.path / name).exists() and await is_damaged(data.path / name):
-                if is_from_backup and name not in rebuildable:
-                    raise Mismatch(
-                        f"{name} of this backup is damaged; move {data.path} away, and restore another"
-                    )
-                data.mark_restoring(data.restoring or Restoring())
-                set_aside(data.path / name)
-                actions[name] = f"was damaged, and is {'rebuilt' if name in rebuildable else 'now empty'}"
+        existing = [name for name in (*SIDE_DATABASES, *rebuildable) if (data.path / name).exists()]
+        damaged = [name for name in existing if await is_damaged(data.path / name)]
+        if is_from_backup and (lost := [name for name in damaged if name not in rebuildable]):
+            raise Mismatch(f"{lost[0]} of this backup is damaged; move {data.path} away, and restore another")
+        if undecided := await find_undecided(data, damaged):
+            data.mark_restoring(replace(marker, undecided=tuple(undecided)))
+        for name in damaged:
+            data.mark_restoring(data.restoring or Restoring())
+            set_aside(data.path / name)
+            actions[name] = f"was damaged, and is {'rebuilt' if name in rebuildable else 'now empty'}"
         if is_from_backup:
             if is_replayable and is_ledger_ahead(data.path):
+                await copy_up_to_end_of_log(data, progress)
                 set_aside(data.path / "ledger.db")
                 actions["ledger.db"] = "was newer than the log, and is rebuilt"
             return actions

@@ -9,34 +9,30 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.memory import MemoryReplies
 from veltrix.adapters.system import SystemClock
-from veltrix.domain.events.event import VatHistory
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.rules_versions import Since
-from veltrix.formats.encoding.wire import decode_fact, encode_fact
+from veltrix.formats.encoding.wire import encode_fact
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ops.activity import Activity
 from veltrix.ops.audit import AuditReport, Step, audit
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
-from veltrix.ops.replay import VatLosses, replay
 from veltrix.ops.restoring.steps import STEPS, RestoreStep, open_items
 from veltrix.ports.coordinator import Coordinator, Grant
-from veltrix.ports.errors import Mismatch, Rejected, Unavailable
+from veltrix.ports.errors import Mismatch, Unavailable
 from veltrix.ports.feed import FactBatch, Feed, Replies
+from veltrix.ports.history import SealableHistory
 from veltrix.ports.ledger import Ledger, LedgerRows, PartitionHead
 from veltrix.ports.log import Log
 from veltrix.ports.notification.notices import Notices
-from veltrix.ports.paging import fact_pages, rows_of
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
-from veltrix.services.processing.batch import Poisoned
 from veltrix.services.processing.erasures import erased_keys
 from veltrix.services.processing.service import ProcessingService
 
@@ -50,8 +46,8 @@ _KEY_BATCH_SIZE: Final = 1_000
 OpenSession = Callable[[Log, Queries, Vault, Replies, Step], AbstractAsyncContextManager["RestoreSession"]]
 
 
-class AuditableLedger(Ledger, LedgerRows, Queries, Protocol):
-    """A ledger whose rows can be read for an audit."""
+class AuditableLedger(Ledger, LedgerRows, SealableHistory, Queries, Protocol):
+    """A ledger that can be sealed, and whose rows can be read for an audit."""
 
 
 class PublishedFacts(Protocol):
@@ -108,12 +104,29 @@ class ListedChange:
     skipped: str
 
 
+@dataclass(frozen=True, slots=True)
+class UndecidedCommand:
+    """A command that was sent to older rules, and the result that the restore gave it."""
+
+    partition: int
+    offset: int
+    at: str
+    organizer: str
+    kind: str
+    subject: str
+    result: str
+
+
 @dataclass(slots=True)
 class RestoreReport:
     """The result of a restore, including the problems left for an operator."""
 
     decided: dict[int, int] = field(default_factory=dict)
     """The number of replayed commands, by partition."""
+    undecided: int = 0
+    """The number of those commands that were sent to older rules, which this release does not have."""
+    undecided_commands: list[UndecidedCommand] = field(default_factory=list)
+    """The first of them."""
     compared: int = 0
     """The number of replayed facts that were compared with facts published earlier."""
     erasures: int = 0
@@ -218,8 +231,6 @@ async def repair(stores: Stores, progress: Step, *, notices_outdated: bool = Fal
         for partition in stores.partitions
         if feed_seqs[partition] > ledger_seqs[partition]
     }
-    for partition, facts in published.items():
-        await _replay_vat_losses(stores, partition, facts)
     feed = ComparingFeed(stores.feed, published)
     async with _run_processing_service(stores, log, feed, MemoryReplies()) as service:
         heads_after = await _wait_until_decided(service, progress, lambda: feed.mismatch)
@@ -240,33 +251,6 @@ async def repair(stores: Stores, progress: Step, *, notices_outdated: bool = Fal
     report.held = await stores.notices.held()
     await audit_stores(stores, report, progress)
     return report
-
-
-async def _replay_vat_losses(stores: Stores, partition: int, published: dict[int, bytes]) -> None:
-    """Decide the commands of published facts here, if their results can depend on a lost VAT history."""
-    head = await stores.ledger.head(partition)
-    if not published or (head and head.rules_version >= Since.STORED_VAT):
-        return
-
-    async def read_published(_partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
-        seqs = range(after_seq + 1, after_seq + limit + 1)
-        return [decode_fact(published[seq]) for seq in seqs if seq in published]
-
-    losses = VatLosses(read_published)
-    async for fact in rows_of(fact_pages(stores.ledger, partition)):
-        losses.read(fact)
-    events = (decode_fact(encoded).fact.event_after for encoded in published.values())
-    if not losses.events and all(event.vat == VatHistory() for event in events if event):
-        return
-    log, end = with_generation_offsets(stores.log), decode_fact(published[max(published)]).offset + 1
-    grant = await acquire_partition(stores, partition)
-    try:
-        head = await stores.ledger.take_over(partition, grant.term, grant.owner, log.identity)
-        with suppress(Poisoned, Rejected):  # the processing service sets such a record aside, and continues
-            async for _ in replay(log, stores.ledger, head, end, {}, losses):
-                pass
-    finally:
-        await stores.coordinator.release(grant)
 
 
 async def run_steps(

@@ -44,6 +44,7 @@ from veltrix.adapters.sqlite.recovery.stamps import outdated_databases, stamp_al
 from veltrix.app.data_directory import DataDirectory, Restoring
 from veltrix.app.log_check import LogCheck
 from veltrix.app.replica.fencing import begin_generation
+from veltrix.app.sealed_history import discard_damaged_copy, prepare_history
 from veltrix.config import Config
 from veltrix.config.trial import is_trial
 from veltrix.domain.identifiers import generation_of
@@ -69,6 +70,7 @@ from veltrix.ops.restoring.repair import (
     run_steps,
 )
 from veltrix.ops.restoring.steps import STEPS, RestoreStep
+from veltrix.ops.restoring.undecided import report_undecided, undecided_in_cluster
 from veltrix.ops.stores import members
 from veltrix.ops.temporary_stores import audit_on_disk
 from veltrix.ops.vault_recovery import replace_hash_keys
@@ -76,6 +78,7 @@ from veltrix.ports.errors import Mismatch
 from veltrix.ports.log import Log, LogIdentity
 from veltrix.ports.notification.notices import Notices
 from veltrix.services.processing.erasures import undecided_erasures
+from veltrix.services.processing.sealing import seal_ledger
 
 CLIENT_NAME: Final = "veltrix-restore"
 _DEFAULT_ACCESS: Final = AccessOptions()
@@ -193,9 +196,12 @@ async def restore(
     if not config.clustered:
         return await _restore_directory(config, progress, pause_sales, access)
     async with opened_stores(config) as stores:
+        undecided = await undecided_in_cluster(stores)
+        await seal_ledger(stores.ledger, progress)
         backup_ms = await _log_time_ms(stores)
         erase_again = await _begin_erasures(config, stores, progress)
         report = await repair(stores, progress)
+        await report_undecided(stores, undecided, report)
         if report.can_start:
             steps: list[RestoreStep] = [
                 *_steps(pause_sales),
@@ -278,8 +284,9 @@ async def _restore_directory(
     are updated last, so that a repeated run finds the same outdated files.
     """
     data = DataDirectory.of(config)
-    file_actions = await replace_files(config)
+    file_actions = await replace_files(config, progress)
     outdated = {*file_actions, *outdated_databases(data.path)}
+    file_actions |= await _prepare_history(data, progress)
     async with opened_stores(config) as stores:
         await _require_matching_log(stores, with_generation_offsets(stores.log))
         marker = _remember_options(data, pause_sales, access)
@@ -288,6 +295,7 @@ async def _restore_directory(
             stores, progress, notices_outdated=bool(marker.backup) or "notices.db" in outdated
         )
         report.files = file_actions
+        await report_undecided(stores, marker.undecided, report)
         if not report.can_start:
             return report
         await asyncio.to_thread(check_files, data.path)
@@ -306,6 +314,14 @@ async def _restore_directory(
         report.erasures += len(marker.erasures)
         _mark_complete(data)
         return report
+
+
+async def _prepare_history(data: DataDirectory, progress: Step) -> dict[str, str]:
+    """Seal the history, and return the action taken per repaired file."""
+    with DataDirectoryLock(data.path):
+        was_damaged = await discard_damaged_copy(data, progress)
+        await prepare_history(data, progress)
+    return {"log.db": "had a damaged copy of the sealed history, which was rewritten"} if was_damaged else {}
 
 
 def _remember_options(data: DataDirectory, pause_sales: bool, access: AccessOptions) -> Restoring:
@@ -370,6 +386,8 @@ async def adopt_log(
         report.erasures = await repeat_erasures(stores, progress)
         report.held = await stores.notices.held()
     if not is_restore_unfinished(config):  # otherwise `restore` follows
+        if not config.clustered:
+            await _prepare_history(DataDirectory.of(config), progress)
         async with opened_stores(config) as stores:
             await audit_stores(stores, report, progress)
             await _run_restore_steps(config, stores, report, progress, _steps(pause_sales), access)

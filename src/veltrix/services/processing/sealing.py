@@ -16,8 +16,7 @@ from typing import Final, Protocol
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.ports.errors import Mismatch
-from veltrix.ports.history import History, Seal, SealableHistory, StoredDecision
+from veltrix.ports.history import BrokenSeal, History, Seal, SealableHistory, StoredDecision
 from veltrix.ports.ledger import PartitionHead
 
 SEALED_FIELDS: Final = (
@@ -40,16 +39,6 @@ class SealableLedger(SealableHistory, Protocol):
     async def heads(self) -> list[PartitionHead]: ...
 
 
-class BrokenSeal(Mismatch):
-    """Sealed history differs from its seal."""
-
-    def __init__(self, partition: int) -> None:
-        super().__init__(
-            f"the sealed decisions and facts of partition {partition} differ from their seal; "
-            "restore a backup that passes veltrix audit"
-        )
-
-
 async def seal_ledger(ledger: SealableLedger, progress: Progress) -> list[Seal]:
     """Create or extend each partition's seal, and return the seals that changed.
 
@@ -69,7 +58,7 @@ async def seal_ledger(ledger: SealableLedger, progress: Progress) -> list[Seal]:
     for head in open_heads:
         if previous := seals.get(head.partition):
             await verify_seal(ledger, previous)
-        seal = await compute_seal(ledger, head.partition, advance)
+        seal = await compute_seal(ledger, head.partition, needs_seal, advance)
         await ledger.store_seal(seal)
         changed.append(seal)
     return changed
@@ -87,11 +76,15 @@ def needs_seal(stored: StoredDecision) -> bool:
     return stored.decision.rules_version < limits.BASE_RULES
 
 
+def covers(seal: Seal) -> Callable[[StoredDecision], bool]:
+    return lambda stored: stored.decision.offset < seal.end_offset
+
+
 async def compute_seal(
     history: History,
     partition: int,
+    is_sealed: Callable[[StoredDecision], bool],
     on_page: Callable[[list[StoredDecision]], None] = lambda _: None,
-    is_sealed: Callable[[StoredDecision], bool] = needs_seal,
 ) -> Seal:
     """Hash the partition's first decisions, as long as `is_sealed` holds."""
     digest, end_offset = hashlib.sha256(), 0
@@ -105,9 +98,7 @@ async def compute_seal(
 
 async def verify_seal(history: History, seal: Seal) -> None:
     """Raise `BrokenSeal` unless the history has exactly the decisions and facts that were sealed."""
-    actual = await compute_seal(
-        history, seal.partition, is_sealed=lambda stored: stored.decision.offset < seal.end_offset
-    )
+    actual = await compute_seal(history, seal.partition, covers(seal))
     if (actual.end_offset, actual.sha256) != (seal.end_offset, seal.sha256):
         raise BrokenSeal(seal.partition)
 

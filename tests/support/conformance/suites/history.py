@@ -14,9 +14,9 @@ from veltrix.domain.identifiers import first_offset
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.values import replace
 from veltrix.formats.encoding.wire import encode_fact
-from veltrix.ports.history import Seal
+from veltrix.ports.history import BrokenSeal, Seal
 from veltrix.ports.ledger import Changes
-from veltrix.services.processing.sealing import BrokenSeal, seal_ledger, verify_seal
+from veltrix.services.processing.sealing import seal_ledger, verify_seal
 
 OLD_RULES = limits.BASE_RULES - 1
 

@@ -12,7 +12,7 @@ from contextlib import closing
 from itertools import count
 from pathlib import Path
 
-from veltrix.adapters.sqlite import log, schema
+from veltrix.adapters.sqlite import log, notice_schema, schema
 from veltrix.adapters.sqlite.database import connect_existing, query_file, single_row
 from veltrix.adapters.sqlite.tables import OutreachFile
 from veltrix.domain import limits
@@ -54,6 +54,12 @@ def is_ledger_ahead(directory: Path) -> bool:
         if not query_file(directory / "log.db", log.KIND, "records", query):
             return True
     return False
+
+
+def planned_seqs(directory: Path) -> dict[int, int]:
+    """Return the number of the last fact whose notices are planned, by partition."""
+    query = "SELECT partition, seq FROM positions"
+    return dict(query_file(directory / "notices.db", notice_schema.KIND, "positions", query))
 
 
 def skip_key_ids(directory: Path) -> None:

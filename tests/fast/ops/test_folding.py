@@ -1,22 +1,29 @@
-"""Tests for auditing the ledger (the database of decisions and state) after its command log was lost and
-replaced.
+"""Tests the audit of decisions that it cannot replay, because their rules are sealed or their log is lost.
 
-The audit normally replays the whole log. Here it rebuilds the state at the replacement, the checkpoint, from
-the facts in the ledger, and replays only the new log. The input is recordings: saved command logs for each
-released version of the business rules.
+The audit folds their facts instead. The input is the recorded logs of each released rules version.
 """
 
+import msgspec
 import pytest
 
-from tests.support.released.rules_replay import path_of, read_recording, recorded_versions
+from tests.support.released.rules_replay import (
+    fold,
+    new_partition,
+    path_of,
+    read_recording,
+    recorded_versions,
+)
 from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.memory import MemoryLedger, MemoryLog
-from veltrix.domain.state import PartitionState
+from veltrix.domain.limits import BASE_RULES
+from veltrix.domain.outcomes import Decision
 from veltrix.domain.values import replace
+from veltrix.formats.encoding.wire import decode_fact
 from veltrix.ops.temporary_stores import audit_on_disk
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogRecord
-from veltrix.services.processing.batch import decide_batch, read_entries
+from veltrix.services.processing.batch import collect_changes, decide_batch, read_entries, record_hash
+from veltrix.services.processing.sealing import seal_ledger
 
 pytestmark = pytest.mark.extended
 
@@ -36,12 +43,13 @@ async def replay_across_logs(recorded, lengths):
     ledger = MemoryLedger()
     partition = recorded.partition
     steps = iter(recorded.steps)
-    state = PartitionState(partition)
+    state = new_partition(partition)
     for generation, length in enumerate(lengths):
         log = MemoryLog(partition + 1, topic_id=f"log-{generation}", generation=generation)
         # Switch the ledger to the new log. Each generation of the log has its own range of offsets.
         head = await ledger.rebind(partition, TERM, "test", log.identity)
         state.generation, state.next_offset = generation, head.next_offset
+        state.rules_version = head.rules_version
         for offset, step in zip(range(length), steps, strict=False):
             log._records[partition].append(LogRecord(offset, step.append_ms, step.record.encode("latin-1")))
             entries = read_entries(
@@ -49,8 +57,22 @@ async def replay_across_logs(recorded, lengths):
                     partition=partition, offset=state.next_offset, max_records=1, wait_s=0
                 )
             )
-            await ledger.commit(decide_batch(state, entries, TERM, {}).changes)
+            if step.result.decision["rules_version"] < BASE_RULES:
+                await ledger.commit(as_recorded(state, step))
+            else:
+                await ledger.commit(decide_batch(state, entries, TERM, {}).changes)
+    await seal_ledger(ledger, ignore_progress)
     return with_generation_offsets(log), ledger
+
+
+def as_recorded(state, step):
+    """Return the changes that a step has recorded, at the state's next offset."""
+    offset = state.next_offset
+    fold(state, step.result)
+    state.next_offset = offset + 1
+    decision = msgspec.convert(step.result.decision | {"offset": offset}, Decision)
+    facts = [replace(decode_fact(bytes(fact)), offset=offset) for fact in step.result.facts]
+    return collect_changes(state, TERM, offset, record_hash(step.record.encode("latin-1")), [decision], facts)
 
 
 @pytest.mark.alike  # without --full, only the first case runs, so the newest version comes first
@@ -65,6 +87,15 @@ async def test_recorded_logs_pass_after_their_loss(rules_version, request):
         )
         assert report.passed, (recorded.source, report)
         assert (report.before_checkpoint, report.commands) == (len(recorded.steps), 0)
+
+
+@pytest.mark.alike(every=7)
+@pytest.mark.parametrize("rules_version", range(BASE_RULES - 1, 0, -1))
+async def test_recorded_logs_of_sealed_rules_pass_without_a_replay(rules_version, full):
+    for recorded in read_recording(path_of(rules_version)).logs[:: 1 if full else 40]:
+        count = len(recorded.steps)
+        report = await audit_on_disk(*await replay_across_logs(recorded, [count]), ignore_progress)
+        assert (report.passed, report.commands, report.sealed) == (True, count, count), recorded.source
 
 
 @pytest.mark.parametrize("is_log_lost", [False, True])
@@ -87,8 +118,8 @@ async def test_audit_passes_after_capacities_changed(is_log_lost, full):
 
 @pytest.fixture(scope="module")
 def recorded():
-    """Return a recorded log of rules version 3 with at least 60 commands."""
-    return next(log for log in read_recording(path_of(3)).logs if len(log.steps) >= 60)
+    """Return a recorded log of the base rules with at least 60 commands."""
+    return next(log for log in read_recording(path_of(BASE_RULES)).logs if len(log.steps) >= 60)
 
 
 async def test_the_replay_continues_from_the_checkpoint(recorded):
