@@ -70,7 +70,7 @@ EXAMPLES: Final = {
     "cluster deploy": "veltrix cluster deploy a.internal b.internal c.internal --package dist/veltrix-*.whl",
     "cluster generate": "veltrix cluster generate a.internal b.internal c.internal",
     "cluster prepare": "veltrix cluster prepare --config cluster.toml",
-    "cluster settings set": "veltrix cluster settings set processing.rules_version=6",
+    "cluster settings set": "veltrix cluster settings set processing.rules_version=16",
     "simulate soak": "veltrix simulate soak --minutes 10",
 }
 

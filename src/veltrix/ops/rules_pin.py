@@ -1,7 +1,7 @@
 """The check of `veltrix doctor` for an outdated version of the business rules.
 
-An operator can pin the version with `processing.rules_version`, so that a rollback to an older release stays
-possible. The check warns about partitions on old rules, and lists the fixes that they lack.
+An operator can pin `BASE_RULES` with `processing.rules_version`, so that a rollback to the previous release
+stays possible. The check warns about partitions on those rules, and lists the fixes that they lack.
 """
 
 from __future__ import annotations
@@ -12,16 +12,13 @@ from typing import Final
 from veltrix.config import Config
 from veltrix.config.runtime import apply_valid
 from veltrix.domain.limits import NEWEST_RULES
-from veltrix.domain.rules_versions import Fix, Since
+from veltrix.domain.rules_versions import Fix
 from veltrix.ops.findings import CheckResult, ok, skipped, warning
 from veltrix.ops.records import open_log_and_ledger
 from veltrix.ports.errors import PortError
 
 _CHECK_NAME: Final = "rules version"
 _SETTING: Final = "processing.rules_version"
-_JOURNAL_SUMMARY: Final = (
-    "refunds that are tracked until they arrive, and transfers and rebookings that keep every fee and payer"
-)
 
 
 async def examine_rules(config: Config) -> list[CheckResult]:
@@ -39,10 +36,8 @@ def judge_rules(pinned: int, oldest: int, *, clustered: bool) -> CheckResult:
     """Warn if `oldest`, the lowest rules version of any partition, is not the newest version."""
     if oldest >= NEWEST_RULES:
         return ok(_CHECK_NAME, f"every partition decides by the newest rules ({NEWEST_RULES})")
-    missing_fixes = [fix.summary for fix in Fix if fix.since > oldest]
-    if oldest < Since.JOURNAL:
-        missing_fixes.insert(0, _JOURNAL_SUMMARY)
-    consequence = f"holds back rules {NEWEST_RULES}: {'; '.join([*missing_fixes, 'new features'])}"
+    missing = [*(fix.summary for fix in Fix), "new features"]
+    consequence = f"holds back rules {NEWEST_RULES}: {'; '.join(missing)}"
     if pinned >= NEWEST_RULES:
         return warning(
             _CHECK_NAME,
@@ -53,7 +48,7 @@ def judge_rules(pinned: int, oldest: int, *, clustered: bool) -> CheckResult:
     return warning(
         _CHECK_NAME,
         f"{_SETTING} is pinned at {pinned}, which {consequence}",
-        "once you no longer need to go back to an older release, "
+        "once you no longer need to go back to the previous release, "
         + (unpin_command if clustered else "remove the setting and restart Veltrix"),
     )
 

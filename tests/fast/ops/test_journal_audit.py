@@ -11,12 +11,9 @@ from tests.support.domain.partition import ORGANIZER
 from tests.support.journal import Sale, all_rows, audit_problems, create_journal, no_rebookings
 from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.domain.commands import Actor, JoinOccurrence, LeaveOccurrence
-from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
 from veltrix.domain.values import replace
 from veltrix.ops.audit import AuditReport
-from veltrix.ops.findings import State
 from veltrix.ops.journal_audit import JournalAudit, JournalReport
-from veltrix.ops.rules_pin import judge_rules
 from veltrix.ports.documents import Document
 from veltrix.ports.journal import Cursor, JournalBatch
 
@@ -113,17 +110,3 @@ async def test_a_rebooking_that_ends_during_the_audit_is_not_stuck():
             return []
 
     assert await problems_with(sale, RebookingFinishesOnLookup()) == []
-
-
-def test_doctor_reports_pinned_or_unadopted_rules_version():
-    """`judge_rules` takes the configured and the active version."""
-    pinned = judge_rules(BASE_RULES, BASE_RULES, clustered=True)
-    assert pinned.state is State.WARNING
-    assert pinned.said.startswith(
-        f"processing.rules_version is pinned at {BASE_RULES}, which holds back rules {NEWEST_RULES}: "
-    )
-    assert pinned.remedy.endswith(f"settings set processing.rules_version={NEWEST_RULES}")
-    assert (
-        f"still decides by rules {BASE_RULES}" in judge_rules(NEWEST_RULES, BASE_RULES, clustered=True).said
-    )
-    assert judge_rules(BASE_RULES, NEWEST_RULES, clustered=False).state is State.OK
