@@ -47,10 +47,12 @@ def deploy(
     Can be repeated: applies changed settings or a new package, one host at a time.
     """
     from veltrix.ops.setup.cluster_deployment.deployment import GRAFANA_PASSWORD_FILE
+    from veltrix.ops.setup.cluster_deployment.package import discard_other_packages
     from veltrix.ops.setup.cluster_files.monitoring import PORTS
 
     with _deployment(directory, hosts or (), package, is_recovery=install_only) as deployment:
         deployment.run("install" if install_only else "deploy")
+        discard_other_packages(deployment.package)
     warn_of_omitted_mails(deployment.inputs)
     if install_only:
         _report(as_json, "The hosts have all programs and files.", copy_reminder(directory))

@@ -98,6 +98,16 @@ def test_mails_that_alertmanager_cannot_send_are_omitted_with_the_reason(operato
     assert b"smarthost" not in (operator.directory / f"{NAMES[0]}.tar").read_bytes()
 
 
+def test_package_of_the_running_version_is_kept_until_a_deployment_succeeds(operator):
+    running = operator.directory / "package/veltrix-9.0.0-py3-none-any.whl"
+    running.parent.mkdir()
+    running.touch()
+    for failing, is_kept in (("deploy", True), (None, False)):
+        operator.failing = failing
+        operator.run(*DEPLOY)
+        assert running.exists() == is_kept
+
+
 def test_mistyped_host_can_be_corrected(operator):
     operator.failing = "inspect"
     assert operator.run("deploy", "a.intrenal", *DEPLOY[2:])[0] == 3

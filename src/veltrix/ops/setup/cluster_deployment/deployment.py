@@ -19,6 +19,7 @@ from typing import Final
 import msgspec
 from yarl import URL
 
+from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
 from veltrix.ops.setup.cluster_files.credentials import AUTHORITY_FILE, Credentials
 from veltrix.ops.setup.cluster_files.hosts import open_credentials, write_archives
 from veltrix.ops.setup.cluster_files.inputs import HOSTS_FILE, Inputs, invalid_input
@@ -100,6 +101,8 @@ class Deployment:
             "kafka_archive": str(self.package.resolve().with_name(f"kafka-{settings.kafka_version}.tgz")),
             "cluster_directory": str(self.directory.resolve()),
             "package": str(self.package.resolve()),
+            "base_rules": BASE_RULES,
+            "newest_rules": NEWEST_RULES,
             "authority_checksum": sha256(
                 (self.credentials.directory / AUTHORITY_FILE).read_bytes()
             ).hexdigest(),

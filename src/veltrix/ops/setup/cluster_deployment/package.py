@@ -11,7 +11,7 @@ from veltrix.ops.setup.cluster_files.private_files import write_private
 
 
 def cluster_package(directory: Path, new_package: Path | None) -> Path:
-    """Return the kept package, after replacing it with `new_package`. Raises `ConfigError`.
+    """Return the kept package of this version, after storing `new_package`. Raises `ConfigError`.
 
     The package must have this program's version, because this program generates the package's configuration.
     """
@@ -21,11 +21,15 @@ def cluster_package(directory: Path, new_package: Path | None) -> Path:
             remedy = "run the command with the version that you deploy, and keep the file's name"
             raise invalid_input(new_package, f"is not the package {kept.name}", remedy)
         write_private(kept.parent, {kept.name: new_package.read_bytes()})
-        for older in set(kept.parent.glob("*.whl")) - {kept}:
-            older.unlink()
     if not kept.exists():
         remedy = (
             f"use the version that the cluster runs, or run: veltrix cluster deploy --package {kept.name}"
         )
         raise invalid_input(kept, "does not exist", remedy)
     return kept
+
+
+def discard_other_packages(deployed: Path) -> None:
+    """Delete the kept packages of other versions, which the cluster needs until a deployment succeeds."""
+    for package in set(deployed.parent.glob("*.whl")) - {deployed}:
+        package.unlink()

@@ -3,6 +3,12 @@
 
 answer() { if "$@" >/dev/null 2>&1; then echo true; else echo false; fi; }
 
+# Prints nothing while PostgreSQL is stopped, so that a recovery is not prevented.
+ledger_rules() {
+    timeout 20 runuser -u postgres -- psql -At veltrix \
+        -c 'SELECT DISTINCT rules_version FROM ledger.partitions WHERE next_offset > 0'
+}
+
 # shellcheck source=/dev/null
 source /etc/os-release
 cat <<END
@@ -17,6 +23,7 @@ is_deployed: $(answer test -e /var/lib/veltrix-host/services)
 serves: $(answer systemctl is-enabled veltrix.target)
 is_primary: $(answer test -e /var/lib/veltrix-postgres/data/postmaster.pid \
     -a ! -e /var/lib/veltrix-postgres/data/standby.signal)
+ledger_rules: [$(ledger_rules 2>/dev/null | paste -sd ,)]
 unfinished: "$(cat /var/lib/veltrix-host/unfinished 2>/dev/null)"
 ssh_ports: [$({
     sshd -T | sed -n 's/^listenaddress .*://p'
