@@ -41,6 +41,10 @@ class SavedSettings(EtcdClusterSettings):
         self._newest = max([self._newest, *saved], key=_version)
         return saved
 
+    async def newest(self) -> SettingsDocument:
+        """Return the version that `reconcile` would make the current one."""
+        return max([await self.get(), *await self.load()], key=_version)
+
     async def reconcile(self) -> None:
         """Copy newer versions from PostgreSQL to etcd, and from etcd to PostgreSQL."""
         if saved := await self.load():

@@ -484,7 +484,7 @@ def prepare(
     """Create topics, roles, databases, epoch and master key.
 
     Can be repeated while the cluster runs: adds missing parts, partitions after log.partitions was raised,
-    and schema upgrades.
+    and schema upgrades. Seals the decisions of rules that this version no longer has.
     """
     config = load_config(file).config
     from veltrix.app.cluster_extra import require_cluster_libraries
@@ -512,5 +512,7 @@ def _prepare_engines(config: Config, passwords: dict[str, str], roles: bool) -> 
     import asyncio
 
     from veltrix.app.prepare import prepare as run
+    from veltrix.cli.common.output import Progress
 
-    return asyncio.run(run(config, passwords, roles=roles))
+    with Progress("Preparing") as bar:
+        return asyncio.run(run(config, passwords, roles=roles, progress=bar.step))

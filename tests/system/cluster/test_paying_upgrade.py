@@ -183,6 +183,11 @@ async def prepare(cluster, environment):
     assert code == 0, err
 
 
+async def assert_release_passes_its_audit(cluster, environment):
+    code, out, err = await cluster.run("audit", "--json", **environment)
+    assert (code, json.loads(out)["verdict"]) == (0, "PASS"), out + err
+
+
 async def journal_sums(shop):
     """Return the journal's total amount for each kind of entry."""
     sums = Counter()
@@ -254,6 +259,7 @@ async def test_people_pay_during_an_upgrade_and_a_rollback(
     current_env = {"VELTRIX_PAYMENTS_STRIPE_URL": stripe.url}
     old_release_env = current_env | release_environment(LAST_COMMIT, tmp_path)
     await prepare(cluster, old_release_env)
+    assert (tmp_path / "released/src/veltrix/__pycache__").exists(), "the release was not imported"
     pin = f"processing.rules_version={BASE_RULES}"
     assert (await cluster.run("cluster", "settings", "set", pin, **old_release_env))[0] == 0
     try:
@@ -285,6 +291,9 @@ async def test_people_pay_during_an_upgrade_and_a_rollback(
                 for environment in (current_env, old_release_env, current_env):
                     await prepare(cluster, environment)
                     processes = await replace_processes(cluster, shop, processes, environment)
+                    assert shop.rules_version == BASE_RULES
+                    if environment is old_release_env:
+                        await assert_release_passes_its_audit(cluster, environment)
                 assert (
                     await cluster.run(
                         "cluster", "settings", "set", f"processing.rules_version={NEWEST_RULES}"

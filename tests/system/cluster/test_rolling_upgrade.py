@@ -11,6 +11,7 @@ import pytest
 from tests.support.cluster.releases import LAST_COMMIT, release_environment
 from tests.support.cluster.running import Cluster, assert_audit_passes, open_event
 from tests.support.e2e.running import key_of, person, until
+from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
 
 PEOPLE_AT_ONCE = 3
 
@@ -28,6 +29,7 @@ class Crowd:
         self.event = event
         self.urls = []
         self.registered = {}
+        self.rules_version = 0
         self.stop = asyncio.Event()
 
     async def register_until_stopped(self, first_number):
@@ -53,6 +55,7 @@ class Crowd:
         assert response.status_code in (201, 202, 429, 503), response.text
         if response.status_code == 201:
             self.registered[number] = response.json()["registration"]["id"]
+            self.rules_version = response.json()["decision"]["rules_version"]
 
     async def wait_for_registrations(self):
         target = len(self.registered) + 2 * PEOPLE_AT_ONCE
@@ -93,11 +96,13 @@ async def test_people_register_during_an_upgrade(
                 "ticker", **old_release_env
             )  # the old release still starts on the new schema
             for process in old_processes:
+                assert crowd.rules_version == BASE_RULES  # a single old process holds the new rules back
                 (successor,) = await cluster.start(process.kind)
                 if successor.kind == "registration":
                     crowd.urls.append(successor.base_url)
                 assert await process.end() == 0
                 await crowd.wait_for_registrations()
+            await until(lambda: crowd.rules_version == NEWEST_RULES, "the new rules")
             crowd.stop.set()
         async with httpx.AsyncClient(base_url=crowd.urls[-1], trust_env=False, timeout=30) as client:
             client.headers["authorization"] = f"Bearer {key}"

@@ -10,6 +10,7 @@ from veltrix.adapters.postgres import (
     PostgresVault,
 )
 from veltrix.app.cluster_services.common import ServiceProcess, with_engines
+from veltrix.app.cluster_update import require_sealed
 from veltrix.app.engines import (
     EngineSetup,
 )
@@ -28,9 +29,10 @@ async def build(setup: EngineSetup) -> ServiceProcess:
     replies = await setup.startup_wait.get("Kafka", lambda: KafkaReplies.open(setup.settings, slot=None))
     setup.stack.push_async_callback(replies.close)
     postgres, vault = await setup.postgres(), await setup.postgres(vault=True)
+    ledger = PostgresLedger(postgres, clock=setup.clock)
+    await setup.startup_wait.get("PostgreSQL", lambda: require_sealed(ledger))
     # Join the cluster last, because a new member is assigned partitions immediately.
     coordinator = await setup.coordinator(etcd)
-    ledger = PostgresLedger(postgres, clock=setup.clock)
     service = ProcessingService(
         log,
         ledger,
