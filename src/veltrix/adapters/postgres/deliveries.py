@@ -320,7 +320,7 @@ class PostgresDeliveries:
     async def _write_notices(self, query: str, values: Iterable[Any], notices: Sequence[Notice]) -> list[Any]:
         """Call an SQL function that adds notices, and set their mail threads in the same transaction.
 
-        The function has no parameter for threads, because release 0.7.0 calls it too.
+        The functions have no parameter for threads.
         """
         first_by_id = {notice.id: notice for notice in reversed(notices)}
         threads = [(notice.id, notice.thread) for notice in first_by_id.values() if notice.thread]

@@ -22,7 +22,7 @@ from veltrix.adapters.postgres.settings import PostgresSettings
 from veltrix.adapters.postgres.sql_files import SqlFile, sql_files, versions_file
 from veltrix.ports.errors import Unavailable
 
-_ADVISORY_LOCK_ID: Final = 0x56_4C_54_52_4C_4F_43_4B  # version 0.1.0 takes the same advisory lock
+_ADVISORY_LOCK_ID: Final = 0x56_4C_54_52_4C_4F_43_4B  # the same in every release
 _MIGRATION_LOCK_TIMEOUT_S: Final = 600
 """How long to wait for another process that is migrating, or for a transaction that delays an index."""
 _TABLE_LOCK_TIMEOUT_S: Final = 2
@@ -31,7 +31,7 @@ _TRIES: Final = 30
 _PAUSE_S: Final = 1.0
 _LOCK_ERRORS: Final = (asyncpg.LockNotAvailableError, asyncpg.DeadlockDetectedError)
 
-# In version 0.1.0 only the owner could read `migrations`, so a lack of access identifies that version.
+# At the baseline step only the owner can read `migrations`, so a lack of access identifies that step.
 _MAY_READ: Final = "SELECT has_schema_privilege(oid, 'USAGE') FROM pg_namespace WHERE nspname = 'migrations'"
 _STEP: Final = "SELECT version_num FROM migrations.versions"
 _HAS_VERSIONS: Final = "SELECT to_regclass('migrations.versions') IS NOT NULL"

@@ -16,7 +16,7 @@ from typing import Final
 
 from veltrix.ports.errors import Mismatch
 
-# The schema versions of version 0.1.0, which used Alembic. No migration here leads to them.
+# The oldest steps that can be migrated. No migration here leads to them.
 _BASELINE_STEPS: Final = {"platform": "p0016", "vault": "v0001"}
 # The schema has only had additions since these steps. A removal raises its database's entry.
 _OLDEST_COMPATIBLE: Final = {"platform": "p0030", "vault": "v0001"}
@@ -46,7 +46,7 @@ class SqlFiles:
     """All files of one database. Each group is in the order in which it is applied."""
 
     baseline_step: str
-    """The migration step of release 0.1.0, from which `migrations` start."""
+    """The step from which `migrations` start."""
     oldest_compatible: str
     """The oldest migration step whose release can still run on the current schema."""
     schema: tuple[SqlFile, ...]

@@ -2,8 +2,7 @@
 
 CREATE SCHEMA IF NOT EXISTS migrations;
 
--- One row: the newest migration that was applied. The names of the table, its column and its key are those
--- that version 0.1.0 made with Alembic.
+-- One row: the newest migration that was applied.
 CREATE TABLE IF NOT EXISTS migrations.versions (
     version_num varchar(32) CONSTRAINT versions_pkc PRIMARY KEY
 );

@@ -67,7 +67,7 @@ class Deployment:
             # Generating the files makes the hosts' names permanent, so look for typing mistakes first.
             self._run_ansible("inspect", {"operation": playbook, **options})
         credentials = self.credentials
-        # This also stores the passwords that release 1.0.0 derived instead of storing them.
+        # This also stores the passwords that were derived from a seed.
         credentials.passwords.save(credentials.directory)
         if self.inputs.public_certificate is None:
             create_acme_account(credentials.directory)

@@ -15,7 +15,7 @@ from veltrix.ops.setup.cluster_files.topology import SERVICES
 
 PASSWORDS_FILE: Final = "passwords.json"
 SEED_FILE: Final = "seed"
-"""Release 1.0.0 stored only this file, and derived all passwords from it."""
+"""In a directory without `PASSWORDS_FILE`, all passwords are derived from this file."""
 VELTRIX_ROLES: Final = tuple(
     f"veltrix_{name}" for name in ("owner", "audit", "processing", "notification", "registration")
 )
@@ -55,7 +55,7 @@ class Passwords:
 
     def save(self, directory: Path) -> None:
         write_private(directory, {PASSWORDS_FILE: json.dumps(asdict(self), indent=2) + "\n"})
-        if self.generation:  # with the seed, release 1.0.0 would generate outdated files
+        if self.generation:  # the seed gives only the first passwords
             (directory / SEED_FILE).unlink(missing_ok=True)
 
     def changed(self) -> Passwords:

@@ -18,14 +18,14 @@ from veltrix.ops.setup.server.steps import Step
 
 EXAMPLE_DOMAIN: Final = "tickets.example.org"
 EXAMPLE_UPSTREAM: Final = "127.0.0.1:8080"
-_CHECKSUMS_OF_1_0_0: Final = {
+_CHECKSUMS_WITHOUT_HEADER: Final = {
     "Caddyfile": "8a61af65f7ee5589",
     "directories.conf": "024195a7535b2381",
     "veltrix.service": "f3de665e3a7956a0",
     "veltrix-backup.service": "d917f43b41e0fb43",
     "veltrix-backup.timer": "8bb8c10f0aad16d4",
 }
-"""Release 1.0.0 wrote no checksums into its files. These are the checksums of its templates."""
+"""The checksums of the templates from which setup wrote files without a header."""
 
 
 def file_steps(path: Path, text: str, *, overwrite: bool = False) -> Iterator[Step]:
@@ -60,12 +60,12 @@ def _is_unedited(name: str, text: str) -> bool:
     body = text.partition("\n")[2]
     if text == _header(body) + body:
         return True
-    # Without a matching header, the file may still be as release 1.0.0 wrote it.
-    return _checksum(_template_of(text)) == _CHECKSUMS_OF_1_0_0.get(name)
+    # Without a matching header, the file may still be an unedited template.
+    return _checksum(_template_of(text)) == _CHECKSUMS_WITHOUT_HEADER.get(name)
 
 
 def _template_of(text: str) -> str:
-    """Return the template from which release 1.0.0 wrote this file, by removing the filled-in values."""
+    """Return the template of a file without a header, by removing the filled-in values."""
     # The Caddyfile repeats its domain and upstream address in its comments.
     if match := re.search(r'public_url = "https://(\S+)".* /tickets\* (\S+)', text, re.DOTALL):
         domain, upstream = match.groups()

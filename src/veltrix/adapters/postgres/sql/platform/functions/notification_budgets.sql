@@ -1,5 +1,4 @@
--- What mail accounts have used of their budgets, as JSON. `version` is for optimistic locking. The table is added
--- here and not by a migration, because release 0.8.0 refuses to prepare a database whose step it does not know.
+-- What mail accounts have used of their budgets, as JSON. `version` is for optimistic locking.
 
 CREATE TABLE IF NOT EXISTS notification.mail_usage (
     target text COLLATE "C" PRIMARY KEY,

@@ -1,5 +1,4 @@
--- The stored journal. Its tables are derived from the facts. They are created here and not by a migration, because
--- release 0.7.0 refuses to prepare a database whose step it does not know, and operators may go back to it.
+-- The stored journal. Its tables are derived from the facts.
 
 -- The charges and entries of all facts. `other_payer` is an entry's payer, if that is not its order.
 CREATE TABLE IF NOT EXISTS registration.journal_rows (
@@ -50,7 +49,7 @@ CREATE TABLE IF NOT EXISTS registration.journal_cursors (
     mark text NOT NULL
 );
 
--- What the conversion of facts of rules 1 to 10 remembers about an event or a registration.
+-- What the conversion of facts without journal rows remembers about an event or a registration.
 CREATE TABLE IF NOT EXISTS registration.journal_states (
     partition integer NOT NULL,
     subject text COLLATE "C" NOT NULL,

@@ -1,5 +1,5 @@
 -- The sums of `journal_totals` over all months. The empty event stands for all of an organizer's events. They include
--- the facts up to `journal_cursors.summed_seq`, which falls behind when release 1.0.0 writes the journal.
+-- the facts up to `journal_cursors.summed_seq`.
 CREATE TABLE IF NOT EXISTS registration.journal_balances (
     organizer text COLLATE "C" NOT NULL,
     event text COLLATE "C" NOT NULL,

@@ -79,7 +79,7 @@ CREATE TABLE registration.order_cursors (
 );
 
 -- The last fact of each event. `terms` is NULL if the event is deleted. `day` and `outline` are as of the fact
--- `outline_seq`, because processes of 1.2.0 do not write them.
+-- `outline_seq`.
 CREATE TABLE registration.order_events (
     event text COLLATE "C" PRIMARY KEY,
     organizer text COLLATE "C" NOT NULL,
