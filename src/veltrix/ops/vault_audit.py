@@ -20,6 +20,7 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.payloads import payloads_of
 from veltrix.domain.orders.registration import EncryptedPayload, Invoice, Registration
 from veltrix.features.payments.personal_records import bank_records
+from veltrix.features.upgrades.refund_accounts import AccountsByRegistration
 from veltrix.formats.encoding.encryption import DecryptionError, decrypt_content
 from veltrix.foundation.records.notes import NoteStore
 from veltrix.foundation.records.personal import Ciphertext
@@ -239,7 +240,8 @@ class VaultAudit:
         if self.signer is None:
             raise DecryptionError("the master key is missing, unreadable or wrong")
         record_types = bank_records(self.documents, self.queries, self.vault, self.signer, SystemEntropy())
-        record_types.append(NoteStore(self.documents, self.vault, self.signer, SystemEntropy()).personal)
+        for store in (AccountsByRegistration, NoteStore):
+            record_types.append(store(self.documents, self.vault, self.signer, SystemEntropy()).personal)
         for organizer in await self.queries.organizers(limits.ORGANIZERS_SCANNED_MAX):
             for record_type in record_types:
                 async for page in record_type.store.pages(organizer):

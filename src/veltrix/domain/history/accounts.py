@@ -229,6 +229,12 @@ def is_converted(registration: Registration, payment: ReceivedPayment) -> bool:
     return payment.id == _payment_id(registration, Money(payment.source, 0, payment.reference, payment.at_ms))
 
 
+def summarized_online_payments(registration: Registration) -> set[str]:
+    """Return the ids of the online payments of a registration that has no account yet."""
+    money = () if registration.payment is UNSET else registration.payment.money or ()
+    return {part.reference for part in money if part.source is MoneySource.PROVIDER}
+
+
 def _sum_by_payment(registration: Registration, parts: Iterable[Money], total_minor: int = 0) -> Counter[str]:
     """Sum the parts by payment id. Any shortfall from `total_minor` counts as money without a source."""
     amounts = Counter[str]()

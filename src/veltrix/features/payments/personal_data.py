@@ -22,6 +22,7 @@ from veltrix.features.payments.bank.refund_account_store import (
     BankAccount,
     EncryptedAccount,
     RefundAccountStore,
+    RegistrationAccountReader,
 )
 from veltrix.features.payments.bank.refund_file_records import RefundFileStore
 from veltrix.features.payments.bank.unmatched_payments import UnmatchedPayment, UnmatchedPaymentStore
@@ -82,8 +83,11 @@ class PaymentData(PersonalDataStore):
 class BankAccountData(PersonalDataStore):
     kinds = ("paying-account", "entered-account", "returned-account", "refund-account", "refund-file")
 
-    def __init__(self, accounts: RefundAccountStore, files: RefundFileStore) -> None:
+    def __init__(
+        self, accounts: RefundAccountStore, by_registration: RegistrationAccountReader, files: RefundFileStore
+    ) -> None:
         self._accounts = accounts
+        self._by_registration = by_registration
         self._files = files
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
@@ -115,7 +119,9 @@ class BankAccountData(PersonalDataStore):
             accounts += [_exported_account(AccountOrigin.RETURNED, account) for account in returned.values()]
         known_ibans = {account.iban for account in accounts}
         accounts += [
-            account for account in await self._legacy_accounts(subject) if account.iban not in known_ibans
+            account
+            for account in await self._accounts_by_registration(subject)
+            if account.iban not in known_ibans
         ]
         accounts += [
             _exported_account(AccountOrigin.REFUND_FILE, account)
@@ -123,8 +129,7 @@ class BankAccountData(PersonalDataStore):
         ]
         return list(dict.fromkeys(accounts))
 
-    async def _legacy_accounts(self, subject: DataSubject) -> list[KeptBankAccount]:
-        """Return the person's accounts in the per-registration format of releases up to 0.7.0."""
+    async def _accounts_by_registration(self, subject: DataSubject) -> list[KeptBankAccount]:
         holders = [
             (registration, holder_version)
             for event_data in subject.events
@@ -132,7 +137,7 @@ class BankAccountData(PersonalDataStore):
             for holder_version in event_data.holder_versions(registration)
         ]
         accounts = []
-        for entered, paid_from in await self._accounts.legacy_accounts(subject.organizer, holders):
+        for entered, paid_from in await self._by_registration.of_holders(subject.organizer, holders):
             if paid_from is not None:
                 accounts.append(_exported_account(AccountOrigin.PAYMENT, paid_from))
             if entered is not None:

@@ -77,6 +77,10 @@ class RefundAccounts(Protocol):
     async def other_accounts(self, organizer: str, registration: Registration) -> list[OtherRefundAccount]:
         """Return the accounts entered for the current holder, or for a previous holder who is not erased."""
 
+
+class RebookedRefundAccounts(Protocol):
+    """Implemented by `upgrades.refund_accounts.AccountsByRegistration`."""
+
     async def copy_to_rebooking(
         self, organizer: str, original: Registration, rebooked: Registration, now_ms: int
     ) -> None:

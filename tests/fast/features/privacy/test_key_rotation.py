@@ -78,7 +78,7 @@ async def test_every_kind_of_bank_record_survives_answer_deletion():
     async with running_platform() as platform:
         refund_client, ada = await paid_order(platform)
         importer = StatementImporter(platform)
-        accounts = platform.service.foundation.stores.refund_accounts
+        accounts = platform.service.foundation.stores.accounts_by_registration
         await importer.results(
             *(f"2031-01-03,{euros}.00,Ada,{IBAN},{ada['payment']['reference']}" for euros in (70, 80))
         )
@@ -93,9 +93,7 @@ async def test_every_kind_of_bank_record_survives_answer_deletion():
         stored = await platform.ledger.registration(ada["id"])
         for iban in (IBAN, OTHER_IBAN):
             account = BankAccount("Ada", iban)
-            await accounts.save_for_registration(
-                "acme", stored, account, now_ms=1, entered=iban == OTHER_IBAN
-            )
+            await accounts.save("acme", stored, account, now_ms=1, entered=iban == OTHER_IBAN)
         before = await bank_details(platform)
         audited = await vault_audit(platform).run()
         assert [len(records) for records in before] == [5, 2]

@@ -28,8 +28,8 @@ from veltrix.domain.identifiers import received_id
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.features.series.occurrence_generator import series_api_key
 from veltrix.features.series.rebooking.job import RebookingJob, RebookingParams
-from veltrix.features.series.rebooking.rebooking_legacy import LegacyParams, LegacyRebookingJob
 from veltrix.features.series.rebooking.replacement import Replacements
+from veltrix.features.upgrades.rebooking_job import BegunRebooking, BegunRebookingJob
 from veltrix.foundation.jobs.steps import Step
 from veltrix.foundation.jobs.system_commands import SystemCommands
 from veltrix.foundation.web.problems import Problem
@@ -235,7 +235,7 @@ async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
     async with running_platform() as platform:
         link, path, events = await create_paid_order(platform)
         jobs = platform.service.jobs
-        params = LegacyParams(path.rpartition("/")[2], events[1])
+        params = BegunRebooking(path.rpartition("/")[2], events[1])
         job = await jobs.start(
             series_api_key("acme", "srs_1"), jobs.kinds["series-date"], params, event=events[0]
         )
@@ -251,13 +251,13 @@ async def test_under_rules_10_a_ticket_that_is_transferred_after_its_money_has_l
     """The ticket has already been recreated at the new occurrence."""
     async with running_platform(rules_version=10) as platform:
         link, path, events = await create_paid_order(platform, ticket_count=2)
-        move = LegacyRebookingJob._move_payments
+        move = BegunRebookingJob._move_payments
 
         async def transfer_afterwards(*arguments):
             await move(*arguments)
             assert (await platform.organizer.post(f"{path}/transfer", json=BOB | {"seat": 2})).is_success
 
-        monkeypatch.setattr(LegacyRebookingJob, "_move_payments", transfer_afterwards)
+        monkeypatch.setattr(BegunRebookingJob, "_move_payments", transfer_afterwards)
         new_link = (await rebook(platform, link, events[1])).json()["link"]
         ticket = await platform.organizer.get(
             f"/v1/registrations/{received_id(path.rpartition('/')[2], ticket_number=2)}"

@@ -4,16 +4,12 @@ Ann pays by bank transfer, and the imported statement gives her "paying" account
 so the account is also stored as "returned". She then types in another one, her "entered" account.
 `refund_accounts.py` chooses among them. They are stored by payment reference or order id, which stay the same
 if her tickets move to another date. All are encrypted with her key, so erasing her erases them.
-
-Releases up to 0.7.0 instead store one legacy record per registration. It names the account's owner by holder
-version, a counter that rises when the tickets go to another person. Legacy records are still read, and are
-written while a rollback is possible.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 import msgspec
 
@@ -74,10 +70,7 @@ class EnteredAccount(msgspec.Struct, frozen=True):
     """The IBANs of other accounts from which the order had been paid."""
     by_organizer: bool
     in_registrations: bool
-    """Whether legacy records were written too.
-
-    They take precedence, because an older release may change them.
-    """
+    """Whether the account was also stored by registration. That copy takes precedence."""
 
 
 class EncryptedAccount(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -99,10 +92,19 @@ class EncryptedAccount(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class RegistrationAccounts(NamedTuple):
-    """The accounts of one holder in a registration's legacy record."""
+    """The accounts of one holder that are stored with a registration."""
 
     entered: BankAccount | None
     paid_from: BankAccount | None
+
+
+class RegistrationAccountReader(Protocol):
+    """Implemented by `upgrades.refund_accounts.AccountsByRegistration`."""
+
+    async def of_holders(
+        self, organizer: str, holders: Sequence[tuple[Registration, int]]
+    ) -> list[RegistrationAccounts]:
+        """Return the accounts for each pair of registration and holder version."""
 
 
 class _Encrypted(msgspec.Struct, frozen=True):
@@ -115,16 +117,11 @@ class RefundAccountStore:
         self._paying = RecordStore(documents, signer, entropy, "paying-account", _Encrypted)
         self._entered = RecordStore(documents, signer, entropy, "entered-account", _Encrypted)
         self._returned = RecordStore(documents, signer, entropy, "returned-account", _Encrypted)
-        self._by_registration = RecordStore(documents, signer, entropy, "refund-account", EncryptedAccount)
         self._vault = vault
         self._entropy = entropy
         # Lets the accounts be re-encrypted when a person's key is replaced.
         self.personal: list[PersonalRecords[Any]] = [
-            *(
-                PersonalRecords(store, _map_account)
-                for store in (self._paying, self._entered, self._returned)
-            ),
-            PersonalRecords(self._by_registration, _map_registration_accounts),
+            PersonalRecords(store, _map_account) for store in (self._paying, self._entered, self._returned)
         ]
 
     async def save_paying(
@@ -227,82 +224,6 @@ class RefundAccountStore:
             if (entered := accounts.get(record.id)) and entered.paid_from
         ]
 
-    async def legacy_accounts(
-        self, organizer: str, holders: Sequence[tuple[Registration, int]]
-    ) -> list[RegistrationAccounts]:
-        """Return the legacy accounts for each (registration, holder version) pair.
-
-        An address correction invalidates an entered account.
-        """
-        ids = list({registration.id for registration, _ in holders})
-        stored = {record.id: record.value for record in await self._by_registration.latest(organizer, ids)}
-        # The keys are (index in `holders`, whether the account was entered).
-        encrypted: dict[tuple[int, bool], tuple[str, str, EncryptedAccount]] = {}
-        for index, (registration, holder_version) in enumerate(holders):
-            record = stored.get(registration.id)
-            if record is None:
-                continue
-            for account in (record, record.paid_from):
-                if account is not None and _belongs_to(account, registration, holder_version):
-                    encrypted[index, account.entered] = registration.event, registration.id, account
-        accounts = await self.decrypt(encrypted)
-        return [
-            RegistrationAccounts(entered=accounts.get((index, True)), paid_from=accounts.get((index, False)))
-            for index in range(len(holders))
-        ]
-
-    async def get(self, organizer: str, registration: Registration) -> BankAccount | None:
-        """Return the current holder's account from the legacy record, preferably the one that paid."""
-        (accounts,) = await self.legacy_accounts(organizer, [(registration, registration.holder)])
-        return accounts.paid_from or accounts.entered
-
-    async def save_for_registration(
-        self, organizer: str, registration: Registration, account: BankAccount, now_ms: int, *, entered: bool
-    ) -> None:
-        """Store the current holder's account in the legacy format.
-
-        A holder's first paying account is kept. A previous holder's paying account is kept until the current
-        holder pays.
-        """
-        new = await self.encrypt(
-            account, registration, registration.payload.key_id, registration.holder, entered=entered
-        )
-        if new is None:
-            return
-
-        def merged(saved: EncryptedAccount | None) -> EncryptedAccount:
-            """Return the new record: an entered account with the paying one nested in it, or either alone."""
-            paying_account = entered_account = None
-            saved_accounts = () if saved is None else (saved, saved.paid_from)
-            for stored in saved_accounts:
-                if stored is None:
-                    continue
-                is_current_holders = _belongs_to(stored, registration, registration.holder)
-                if stored.entered and is_current_holders:
-                    entered_account = stored
-                elif not stored.entered and (is_current_holders or entered):
-                    # Only a new paying account displaces that of a previous holder.
-                    paying_account = stored
-            if entered:
-                return msgspec.structs.replace(new, paid_from=paying_account)
-            paying_account = paying_account or new
-            if entered_account is None:
-                return paying_account
-            return msgspec.structs.replace(entered_account, paid_from=paying_account)
-
-        await self._by_registration.update(
-            organizer, registration.id, merged, now_ms, event=registration.event, about=registration.id
-        )
-
-    async def copy_to_rebooking(
-        self, organizer: str, original: Registration, rebooked: Registration, now_ms: int
-    ) -> None:
-        """Copy the legacy record, if any, when tickets move to a registration for another date."""
-        (accounts,) = await self.legacy_accounts(organizer, [(original, original.holder)])
-        for account, entered in ((accounts.paid_from, False), (accounts.entered, True)):
-            if account is not None:
-                await self.save_for_registration(organizer, rebooked, account, now_ms, entered=entered)
-
     async def encrypt(
         self, account: BankAccount, registration: Registration, key_id: str, holder: int, *, entered: bool
     ) -> EncryptedAccount | None:
@@ -343,23 +264,8 @@ class RefundAccountStore:
         }
 
 
-def _belongs_to(account: EncryptedAccount, registration: Registration, holder_version: int) -> bool:
-    """Return whether a legacy account belongs to the person with this holder version.
-
-    An address correction also raises the version. It invalidates an entered account, but not a paying one.
-    """
-    if account.entered:
-        return account.holder == holder_version
-    # `held_since` returns the first holder version of a person, so equal results mean the same person.
-    return registration.held_since(account.holder) == registration.held_since(holder_version)
-
-
 def _map_account(record: Record[_Encrypted], transform: Transform) -> _Encrypted:
     new = transform(
         Ciphertext([record.value.key], record.value.content, record.document.organizer, record.id)
     )
     return _Encrypted(new.key_ids[0], new.content)
-
-
-def _map_registration_accounts(record: Record[EncryptedAccount], transform: Transform) -> EncryptedAccount:
-    return record.value.map_ciphertexts(record.document.event, record.id, transform)

@@ -5,8 +5,8 @@ of them has an `order` id of their own within the one registration. Ada's refund
 entered, else the account that paid, else another account that she has paid from. Once the refund is in a
 "file" (a SEPA batch for the bank), its account can no longer be changed.
 
-Up to version 10 of the business rules, previous holders such as Ada were not recorded. Their money goes to
-the account that paid, or to the current holder if that account is unknown.
+An account that was derived from history does not record previous holders such as Ada. Their money goes to the
+bank account that paid, or to the current holder if that bank account is unknown.
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ from veltrix.features.payments.bank.refund_account_store import (
     EnteredAccount,
     ImportedTransfer,
     RefundAccountStore,
+    RegistrationAccountReader,
 )
 from veltrix.features.payments.bank.refund_file_records import PendingEntry, RefundFileEntry, RefundFileStore
 from veltrix.features.payments.bank.sepa import is_sepa_name
@@ -143,6 +144,7 @@ class RefundAccounts:
         event_cache: EventCache,
         bookings: BookingLookup,
         accounts: RefundAccountStore,
+        by_registration: RegistrationAccountReader,
         files: RefundFileStore,
     ) -> None:
         self._queries = queries
@@ -151,6 +153,7 @@ class RefundAccounts:
         self._event_cache = event_cache
         self._bookings = bookings
         self._accounts = accounts
+        self._by_registration = by_registration
         self._files = files
         self.organizer_accounts = OrganizerAccounts(queries, clock)
 
@@ -370,9 +373,7 @@ class RefundAccounts:
     async def _exclude_organizer_account(
         self, event: Event, paid_from: BankAccount | None
     ) -> BankAccount | None:
-        """Return `paid_from`, or None if it is the organizer's, which old releases mistook for the
-        payer's.
-        """
+        """Return `paid_from`, or None if the organizer's own account was stored as the payer's."""
         if paid_from is None or paid_from.iban in await self.organizer_accounts.ibans(event):
             return None
         return paid_from
@@ -380,7 +381,7 @@ class RefundAccounts:
     async def _first_buyers_account(
         self, event: Event, registration: Registration, line: PaymentLine
     ) -> BankAccount | None:
-        """Return the paying account of a payment that a release up to 0.7.0 imported for the first holder.
+        """Return the paying account of the first holder's imported payment, as stored by registration.
 
         Returns None for any other payment, or if the account is unknown.
         """
@@ -388,7 +389,7 @@ class RefundAccounts:
         if not is_imported_reference(payment.reference) or not is_first_buyer(registration, payment.payer):
             return None
         # Holder version 1 is the original buyer.
-        (stored,) = await self._accounts.legacy_accounts(event.organizer, [(registration, 1)])
+        (stored,) = await self._by_registration.of_holders(event.organizer, [(registration, 1)])
         return await self._exclude_organizer_account(event, stored.paid_from)
 
     async def payer_of(self, registration: Registration, order: str) -> BuyerContact:
@@ -443,12 +444,7 @@ class RefundAccounts:
         ]
 
     async def _payers(self, event: Event, contacts: Sequence[BuyerContact]) -> list[Payer]:
-        """Load each contact's personal data and bank accounts.
-
-        Accounts are stored by order, but older releases stored them by registration. If an account was
-        written in both ways (`in_registrations`), the legacy copy wins, because an older release may have
-        changed it.
-        """
+        """Load each contact's personal data and bank accounts."""
         organizer = event.organizer
         person_by_key = dict[str, Person | None]()
         for event_id in dict.fromkeys(contact.registration.event for contact in contacts):
@@ -462,11 +458,11 @@ class RefundAccounts:
         entered_by_order = await self._accounts.entered(organizer, {contact.order for contact in contacts})
         holders = [(contact.registration, version_when_held(contact)) for contact in contacts]
         payers = []
-        legacy_accounts = await self._accounts.legacy_accounts(organizer, holders)
-        for contact, legacy in zip(contacts, legacy_accounts, strict=True):
+        stored_accounts = await self._by_registration.of_holders(organizer, holders)
+        for contact, stored in zip(contacts, stored_accounts, strict=True):
             person = person_by_key[contact.payload.key_id]
             entered = entered_by_order.get(contact.order)
-            paid_from = await self._exclude_organizer_account(event, legacy.paid_from)
+            paid_from = await self._exclude_organizer_account(event, stored.paid_from)
             if person is None:
                 payers.append(Payer(contact, person=None, entered_account=None, paid_from=None))
             elif entered is not None and not entered.in_registrations:
@@ -476,7 +472,7 @@ class RefundAccounts:
             else:
                 # Correcting an address raises the holder version, and invalidates the entered account.
                 is_corrected = contact.holder != version_when_held(contact)
-                payers.append(Payer(contact, person, None if is_corrected else legacy.entered, paid_from))
+                payers.append(Payer(contact, person, None if is_corrected else stored.entered, paid_from))
         returned_by_order = await self._accounts.returned(organizer, {contact.order for contact in contacts})
         return [
             payer._replace(returned_ibans=returned_by_order.get(payer.contact.order, frozenset()))
@@ -499,7 +495,7 @@ def transfer_lines(occurrence: BookedOccurrence) -> list[PaymentLine]:
 
 
 def entries_with(line: PaymentLine, pending: Iterable[PendingEntry]) -> list[PendingEntry]:
-    """Return the file entries that include this payment. Old entries name no payments, and include all."""
+    """Return the file entries that include this payment. An entry that names none includes all."""
     return [
         pending_entry
         for pending_entry in pending

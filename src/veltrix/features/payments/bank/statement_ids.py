@@ -5,10 +5,10 @@ unmatched for the organizer's review.
 
 Ids are derived from the event and the payment's references (or else its sender), amount and day. Payments
 with equal values form a group, and differ by position: if Ada transfers €25 twice on one day, her payments
-get positions 1 and 2. Releases up to 0.7.0 derive the same ids, so they recognize a payment after a rollback.
+get positions 1 and 2.
 
-Later releases also store a `SeenPayment` for each imported payment, which "claims" its ids. An id that is
-used but unclaimed therefore comes from a release up to 0.7.0.
+An import also stores a `SeenPayment` for each imported payment, which "claims" its ids. An id that is
+used but unclaimed is left to `features/upgrades/imported_transfers.py`.
 """
 
 from __future__ import annotations
@@ -104,8 +104,8 @@ class IdAllocator:
             self.command_id(group, key) if group.registration else "", question_id(group.event, key)
         )
 
-    async def legacy_ids(self, group: IdGroup, min_positions: int) -> list[PaymentIds]:
-        """Return the group's ids that releases up to 0.7.0 used, searching at least `min_positions`."""
+    async def unclaimed_ids(self, group: IdGroup, min_positions: int) -> list[PaymentIds]:
+        """Return the group's ids that are used but unclaimed, searching at least `min_positions`."""
         unclaimed = list[PaymentIds]()
         for position in count(1):
             ids = self.ids_at(group, position)

@@ -26,6 +26,7 @@ from veltrix.features.payments.bank.statement_planner import (
 )
 from veltrix.features.payments.bank.statement_recording import (
     BankTransferRecorder,
+    CloseDuplicates,
     imported_transfer,
     transfer_command,
 )
@@ -44,7 +45,6 @@ from veltrix.features.payments.bank.statements.reader import (
     read_bank_file,
     read_bank_file_columns,
 )
-from veltrix.features.payments.bank.unmatched_legacy import close_leftover_questions
 from veltrix.features.payments.bank.unmatched_payments import (
     PAYMENTS_LOCK,
     Reason,
@@ -132,6 +132,7 @@ class StatementImporter:
         history: SeenPaymentStore,
         questions: UnmatchedPaymentStore,
         recorder: BankTransferRecorder,
+        close_duplicates: CloseDuplicates,
         restores: RestoreStore,
         times: StatementTimeStore,
     ) -> None:
@@ -142,6 +143,7 @@ class StatementImporter:
         self._history = history
         self._questions = questions
         self._recorder = recorder
+        self._close_duplicates = close_duplicates
         self._restores = restores
         self._import_times = times
 
@@ -184,11 +186,7 @@ class StatementImporter:
     ) -> None:
         """Carry out the plans, and update `reports` (by payment key) with the outcomes."""
         plans = planned.plans
-        open_questions = list(planned.questions.open.values())
-        # Old releases created a question about one payment in several events. Close those already recorded.
-        await close_leftover_questions(
-            self._questions, self._recorder, request, open_questions, self._clock.now_ms()
-        )
+        await self._close_duplicates(request, list(planned.questions.open.values()))
         # Store the ids of each payment's command and questions before using them, so that a repeated import
         # finds them after a crash.
         seen_payments = {
@@ -197,7 +195,7 @@ class StatementImporter:
         await self._history.save(
             request.organizer_key.organizer, seen_payments, planned.history, self._clock.now_ms()
         )
-        # Add the payment key to questions from old releases, which did not store it.
+        # Add the payment key to the questions that lack it.
         for key, payment in seen_payments.items():
             for question_id in payment.questions:
                 if (record := planned.questions.open.get(question_id)) and not record.value.payment_key:
@@ -242,7 +240,7 @@ class StatementImporter:
         payment = plan.payment
         suggested_split = plan.suggestion.parts
         if plan.action is Action.QUEUE_FOR_REVIEW and plan.reason is not None:
-            # Old releases cannot read the reason for a returned refund, so only `refund` marks one.
+            # Only `refund` marks a returned refund; see `Reason`.
             reason = plan.reason if plan.refund is None else Reason.RECORDED_BEFORE
             question = UnmatchedPayment(
                 reason=reason,

@@ -9,7 +9,7 @@ overlap, so payments from earlier imports must be recognized.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass
 
@@ -20,11 +20,9 @@ from veltrix.domain.orders.registration import SEATED, PaymentState, Registratio
 from veltrix.domain.rules.deadlines import overdue_until_ms
 from veltrix.domain.rules.lookup import payment_of
 from veltrix.features.payments.bank.match_suggestions import DebtorIndex, MatchSuggestion, split_amount
-from veltrix.features.payments.bank.refund_account_store import RefundAccountStore
 from veltrix.features.payments.bank.returned_refunds import ReturnedRefunds
 from veltrix.features.payments.bank.statement_history import SeenPayment, SeenPaymentStore, SimilarPayments
 from veltrix.features.payments.bank.statement_ids import IdAllocator, IdGroup
-from veltrix.features.payments.bank.statement_legacy import LegacyImports
 from veltrix.features.payments.bank.statement_matching import PaymentMatcher, ReferenceMatches
 from veltrix.features.payments.bank.statement_plan import Action, Plan, plans_with_action, run_concurrently
 from veltrix.features.payments.bank.statement_scope import StatementScope
@@ -55,6 +53,10 @@ class StatementPlan:
     questions: QuestionIndex
 
 
+ClaimStoredIds = Callable[[StatementScope, Sequence[Plan], QuestionIndex, IdAllocator], Awaitable[None]]
+"""Adds to each `Plan.seen` the ids under which the payment was imported without a `SeenPayment`."""
+
+
 class StatementPlanner:
     def __init__(
         self,
@@ -63,7 +65,7 @@ class StatementPlanner:
         matcher: PaymentMatcher,
         history: SeenPaymentStore,
         questions: UnmatchedPaymentStore,
-        refund_accounts: RefundAccountStore,
+        claim_stored_ids: ClaimStoredIds,
         returned: ReturnedRefunds,
     ) -> None:
         self._queries = queries
@@ -71,7 +73,7 @@ class StatementPlanner:
         self._matcher = matcher
         self._history = history
         self._questions = questions
-        self._refund_accounts = refund_accounts
+        self._claim_stored_ids = claim_stored_ids
         self._returned = returned
 
     async def plan(self, scope: StatementScope, payments: Sequence[StatementPayment]) -> StatementPlan:
@@ -86,9 +88,6 @@ class StatementPlanner:
         id_allocator = IdAllocator(
             self._queries, scope.organizer, (record.value for record in history.values()), questions
         )
-        legacy_imports = LegacyImports(
-            self._questions, self._refund_accounts, scope, questions, id_allocator, self._clock.now_ms()
-        )
         plans = [_new_plan(payment, history.get(payment.key), matches) for payment in payments]
         await self._ignore_reused_references(scope, plans, matches, questions)
 
@@ -102,8 +101,7 @@ class StatementPlanner:
                 _apply_reversal(plan, scope, questions)
 
         await run_concurrently(check_earlier_imports, plans_with_action(Action.RECORD, plans))
-        # Add the ids that releases up to 0.7.0 used for these payments, then check again.
-        await legacy_imports.recognize(plans_with_action(Action.RECORD, plans))
+        await self._claim_stored_ids(scope, plans_with_action(Action.RECORD, plans), questions, id_allocator)
         await run_concurrently(check_earlier_imports, plans_with_action(Action.RECORD, plans))
         _flag_possible_duplicates(plans, history)
         # An incoming payment may be a refund that the recipient's bank has sent back.
@@ -236,8 +234,8 @@ def _apply_questions(plan: Plan, scope: StatementScope, questions: QuestionIndex
     else:
         open_questions = [record for record in open_questions if scope.includes(record.document.event)]
         if not open_questions and not questions.is_settled(question_ids, scope.fallback_event):
-            # An answer to a legacy question in another event may have recorded the payment there.
-            plan.may_be_duplicate |= questions.has_legacy_answer(question_ids)
+            # An answer without a payment key in another event may have recorded the payment there.
+            plan.may_be_duplicate |= questions.has_answer_without_key(question_ids)
             return  # the payment is new to this scope
     if open_questions:
         _attach_open_question(plan, open_questions[0])

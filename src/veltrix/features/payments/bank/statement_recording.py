@@ -8,7 +8,7 @@ The callers are the statement import, and the review of unmatched payments ("que
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 
 from msgspec import UNSET
 
@@ -24,16 +24,20 @@ from veltrix.features.payments.bank.booking_payments import BookingTransferAlloc
 from veltrix.features.payments.bank.refund_account_store import NO_ACCOUNT, ImportedTransfer
 from veltrix.features.payments.bank.refund_accounts import RefundAccounts
 from veltrix.features.payments.bank.statement_plan import Plan
-from veltrix.features.payments.bank.unmatched_payments import BankPayerDetails, Part
+from veltrix.features.payments.bank.unmatched_payments import BankPayerDetails, Part, UnmatchedPayment
 from veltrix.features.payments.operations import bank_day, imported_reference
 from veltrix.foundation.commands.buyers import find_buyer
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.gateway import CommandGateway, DecidedCommand, QueuedCommand
 from veltrix.foundation.commands.submitter import CommandSubmitter
+from veltrix.foundation.records.store import Record
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
+
+CloseDuplicates = Callable[[HttpRequest, Sequence[Record[UnmatchedPayment]]], Awaitable[set[str]]]
+"""Closes those of the questions whose payment was recorded for another event, and returns their ids."""
 
 
 class BankTransferRecorder:

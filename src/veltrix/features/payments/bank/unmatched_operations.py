@@ -30,11 +30,11 @@ from veltrix.features.payments.bank.returned_refunds import ReturnedRefunds
 from veltrix.features.payments.bank.statement_history import SeenPaymentStore
 from veltrix.features.payments.bank.statement_recording import (
     BankTransferRecorder,
+    CloseDuplicates,
     imported_transfer,
     transfer_command,
 )
 from veltrix.features.payments.bank.statement_scope import EventScope, event_scope
-from veltrix.features.payments.bank.unmatched_legacy import close_leftover_questions
 from veltrix.features.payments.bank.unmatched_payments import (
     PAYMENTS_LOCK,
     PREFIX,
@@ -166,6 +166,7 @@ class UnmatchedPaymentOperations:
         history: SeenPaymentStore,
         questions: UnmatchedPaymentStore,
         recorder: BankTransferRecorder,
+        close_duplicates: CloseDuplicates,
         returned: ReturnedRefunds,
     ) -> None:
         self._ports = ports
@@ -176,6 +177,7 @@ class UnmatchedPaymentOperations:
         self._history = history
         self._questions = questions
         self._recorder = recorder
+        self._close_duplicates = close_duplicates
         self._returned = returned
 
     @Operation(
@@ -215,7 +217,7 @@ class UnmatchedPaymentOperations:
             closed = set[str]()
         else:
             stored = await self._questions.list_open(scope.organizer, scope.event)
-            closed = await self._close_leftovers(request, stored)
+            closed = await self._close_duplicates(request, stored)
         questions = deduplicate_by_payment(
             [record for record in stored if scope.includes(record.document.event) and record.id not in closed]
         )
@@ -366,7 +368,7 @@ class UnmatchedPaymentOperations:
         scope = await event_scope(self._event_cache, request)
         async with self._locks.hold(scope.organizer, PAYMENTS_LOCK):
             question = await self._find_open_question(scope, request.params["payment"])
-            if question is None or await self._close_leftovers(request, [question]):
+            if question is None or await self._close_duplicates(request, [question]):
                 return Settled([])
             # `decided` is the allocation that an earlier, interrupted answer has stored, if any.
             is_as_suggested = body is not None and body.parts is None and not question.value.decided
@@ -404,11 +406,6 @@ class UnmatchedPaymentOperations:
         if question is None and await self._questions.is_answered(scope.organizer, question_id):
             return None
         raise Problem("unknown_payment")
-
-    async def _close_leftovers(self, request: HttpRequest, questions: list[_Question]) -> set[str]:
-        """Close the questions of old releases whose payment was recorded elsewhere, and return their ids."""
-        now_ms = self._ports.clock.now_ms()
-        return await close_leftover_questions(self._questions, self._recorder, request, questions, now_ms)
 
     async def _other_questions_for_payment(self, question: _Question) -> list[_Question]:
         organizer = question.document.organizer

@@ -46,8 +46,7 @@ _DISMISSED_KIND: Final = "payment-dismissed"
 class Reason(StrEnum):
     """The reason why a payment was not recorded automatically.
 
-    Releases up to 0.7.0 cannot read `reversed` or `returned_refund`. A returned refund is therefore stored as
-    `recorded_before`, with `UnmatchedPayment.refund` set.
+    A returned refund is stored as `recorded_before`, with `UnmatchedPayment.refund` set.
     """
 
     NO_REFERENCE = "no_reference"
@@ -111,7 +110,7 @@ class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
     events: list[str] = []
     """The events that the payment's references point to."""
     payment_key: str = ""
-    """The key of the payment's `SeenPayment`; empty up to release 0.7.0."""
+    """The key of the payment's `SeenPayment`, or empty if it has none."""
     reversal: str = ""
     """The id of the command that removes this amount from the registration `taken_from`.
 
@@ -133,8 +132,8 @@ class Answer(msgspec.Struct, frozen=True):
 
     events: frozenset[str] | None
     """The events for which the payment is settled; None for all."""
-    legacy: bool = False
-    """Whether the question had no `payment_key`, or a release up to 0.7.0 stored an empty answer."""
+    lacked_key: bool = msgspec.field(default=False, name="legacy")
+    """Whether the question had no `payment_key`, or the answer was stored empty."""
     dismissed: bool = False
     """Whether the money is not recorded anywhere."""
     reversed_key: str = ""
@@ -151,8 +150,8 @@ class QuestionIndex:
 
     open: dict[str, Record[UnmatchedPayment]]
     answers: dict[str, Answer]
-    legacy_events: set[str]
-    """The ids of the events that have questions from releases up to 0.7.0."""
+    events_without_keys: set[str]
+    """The ids of the events that have, or had, questions without a `payment_key`."""
     reopened: dict[str, Record[UnmatchedPayment]]
     """The open questions about payments that the organizer reversed, by payment key."""
     dismissed_reversals: set[str]
@@ -169,7 +168,7 @@ class QuestionIndex:
     def is_open_without_reference(self, questions: Iterable[str]) -> bool:
         """Whether one of these questions is open, and its payment was treated as having no reference."""
         payments = (self.open[question].value for question in questions if question in self.open)
-        return any(not (payment.events or payment.reversal or is_legacy(payment)) for payment in payments)
+        return any(not (payment.events or payment.reversal or lacks_key(payment)) for payment in payments)
 
     def is_dismissed(self, questions: Iterable[str]) -> bool:
         answers = [self.answers[question] for question in questions if question in self.answers]
@@ -178,8 +177,8 @@ class QuestionIndex:
     def is_recorded(self, questions: Iterable[str]) -> bool:
         return any(self.answers[question].recorded for question in questions if question in self.answers)
 
-    def has_legacy_answer(self, questions: Iterable[str]) -> bool:
-        return any(self.answers[question].legacy for question in questions if question in self.answers)
+    def has_answer_without_key(self, questions: Iterable[str]) -> bool:
+        return any(self.answers[question].lacked_key for question in questions if question in self.answers)
 
 
 def question_id(event: str, key: str) -> str:
@@ -221,7 +220,7 @@ class UnmatchedPaymentStore:
     ) -> None:
         self._queries = queries
         self._open = RecordStore(documents, signer, entropy, _OPEN_KIND, UnmatchedPayment)
-        # Answers are raw JSON bytes, because releases up to 0.7.0 stored empty records.
+        # Answers are raw JSON bytes, because a stored record may be empty.
         self._answered = RecordStore(documents, signer, entropy, _ANSWERED_KIND, bytes)
         self._dismissed = RecordStore(documents, signer, entropy, _DISMISSED_KIND, UnmatchedPayment)
         self._vault = vault
@@ -236,18 +235,18 @@ class UnmatchedPaymentStore:
             record.id: msgspec.json.decode(record.value, type=Answer) for record in answered if record.value
         }
         answers |= await self._complete_answers([record for record in answered if not record.value])
-        legacy_events = {
-            record.document.event for record in open_questions.values() if is_legacy(record.value)
+        events_without_keys = {
+            record.document.event for record in open_questions.values() if lacks_key(record.value)
         }
-        legacy_events |= {record.document.event for record in answered if answers[record.id].legacy}
+        events_without_keys |= {record.document.event for record in answered if answers[record.id].lacked_key}
         reopened = {
             record.value.payment_key: record for record in open_questions.values() if record.value.reversal
         }
         dismissed_reversals = {answer.reversed_key for answer in answers.values() if answer.dismissed}
-        return QuestionIndex(open_questions, answers, legacy_events, reopened, dismissed_reversals)
+        return QuestionIndex(open_questions, answers, events_without_keys, reopened, dismissed_reversals)
 
     async def _complete_answers(self, records: Sequence[Record[bytes]]) -> dict[str, Answer]:
-        """Fill in the empty answers of releases up to 0.7.0 with whether they recorded the payment."""
+        """Fill in empty answers, once, with whether they recorded the payment."""
         if records:
             # Make the following reads current, because the result is stored permanently.
             await self._queries.sync_reads()
@@ -259,7 +258,7 @@ class UnmatchedPaymentStore:
         for record in records:
             event = record.document.event
             recorded = imported_reference(record.id.removeprefix(PREFIX)) in references[event]
-            answers[record.id] = Answer(events=frozenset({event}), legacy=True, recorded=recorded)
+            answers[record.id] = Answer(events=frozenset({event}), lacked_key=True, recorded=recorded)
             await self._answered.change(record, msgspec.json.encode(answers[record.id]))
         return answers
 
@@ -388,7 +387,7 @@ class UnmatchedPaymentStore:
         content = msgspec.json.encode(
             Answer(
                 events=events,
-                legacy=is_legacy(question.value),
+                lacked_key=lacks_key(question.value),
                 dismissed=dismissed,
                 reversed_key=reversed_key,
                 recorded=recorded,
@@ -440,8 +439,8 @@ async def _copy(
     return copy
 
 
-def is_legacy(question: UnmatchedPayment) -> bool:
-    """Return whether a release up to 0.7.0 stored the question."""
+def lacks_key(question: UnmatchedPayment) -> bool:
+    """Return whether the question was stored without a `SeenPayment`."""
     return not question.payment_key and not question.reversal
 
 

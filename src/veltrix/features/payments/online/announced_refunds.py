@@ -8,9 +8,9 @@ from collections.abc import Set
 from msgspec import UNSET
 
 from veltrix.domain.accounts.account import MoneySource
+from veltrix.domain.history.accounts import summarized_online_payments
 from veltrix.domain.orders.registration import Registration
 from veltrix.features.payments.online.records import PaymentRecord
-from veltrix.features.payments.online.refunds_legacy import legacy_online_payment_ids
 from veltrix.foundation.records.store import RecordStore
 from veltrix.ports.system import Clock
 
@@ -38,6 +38,6 @@ class AnnouncedRefunds:
 
 def online_payment_ids(registration: Registration) -> Set[str]:
     account = registration.account
-    if account is UNSET:  # as in data from older releases
-        return legacy_online_payment_ids(registration)
+    if account is UNSET:
+        return summarized_online_payments(registration)
     return {paid.id for paid in account.payments if paid.source is MoneySource.PROVIDER}

@@ -9,19 +9,16 @@ in one registration, whose amounts are in `share.line`.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass
+from typing import Protocol
 
-from veltrix.domain.accounts.account import MoneySource
+from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.accounts.amounts import take_in_order
+from veltrix.domain.money.orders import refund_id
 from veltrix.domain.orders.registration import RegistrationStatus
-from veltrix.features.payments.online.records import OnlineRefund, PaymentRecord
-from veltrix.features.payments.online.refunds_legacy import (
-    LegacyFailures,
-    is_failure_recorded,
-    still_owed_minor,
-)
+from veltrix.features.payments.online.records import OnlineRefund, PaymentRecord, payment_command_id
 from veltrix.features.payments.online.shares import PaymentShare, PaymentShareLookup
 from veltrix.features.payments.online.unresolved_refunds import UnresolvedRefundIndex
 from veltrix.formats.encoding.change_webhooks import ChangeData, ChangeKind, PublicRefund
@@ -39,8 +36,8 @@ class FailedRefund:
     refund: OnlineRefund
     share: PaymentShare
     """The share of the payment that now contains the refund's money."""
-    is_legacy: bool
-    """Whether the refund failed in release 0.7.0 or older, which did not record failures in the registration.
+    is_unrecorded: bool
+    """Whether only the payment's record shows the failure, and not yet the registration's account.
 
     `share.line.failed_minor` then excludes the refund.
     """
@@ -57,19 +54,34 @@ class FailedRefund:
     def is_settled(self) -> bool:
         """Whether nothing is left to do.
 
-        A legacy failure is not settled while its registration is on hold and has none of the payment's money:
-        after a change of date, the money may still arrive.
+        An unrecorded failure is not settled while its registration is on hold and has none of the payment's
+        money: after a change of date, the money may still arrive.
         """
         is_on_hold = self.share.registration.status is RegistrationStatus.HELD
-        return not self.is_open and not (self.is_legacy and is_on_hold and not self.share.line.held_minor)
+        return not self.is_open and not (self.is_unrecorded and is_on_hold and not self.share.line.held_minor)
+
+
+class UnrecordedFailures(Protocol):
+    """Implemented by `upgrades.failed_refunds.UnrecordedFailureRepair`."""
+
+    async def follow_rebookings(self, share: PaymentShare) -> PaymentShare:
+        """Return the share that has the money now."""
+
+    def still_owed_minor(self, share: PaymentShare, failures: Sequence[OnlineRefund]) -> int:
+        """Return the amount still owed for these failures."""
+
+    async def record_failure(
+        self, record: Record[PaymentRecord], refund: OnlineRefund, share: PaymentShare, owed_minor: int
+    ) -> bool:
+        """Add a failure to the registration's account, and return whether `share` may now be outdated."""
 
 
 class FailedRefunds:
     def __init__(
-        self, shares: PaymentShareLookup, legacy: LegacyFailures, unresolved: UnresolvedRefundIndex
+        self, shares: PaymentShareLookup, unrecorded: UnrecordedFailures, unresolved: UnresolvedRefundIndex
     ) -> None:
         self.shares = shares
-        self.legacy = legacy
+        self.unrecorded = unrecorded
         self.unresolved = unresolved
 
     async def for_payment(
@@ -90,30 +102,41 @@ class FailedRefunds:
             shares[refund.registration] = share
             # `recorded`: the payment was credited to a registration. `seen`: the failure has been resolved.
             may_be_owed = refund.recorded and not refund.seen and not refund.nothing_owed
-            if may_be_owed and not is_failure_recorded(share, refund):
+            if may_be_owed and not _is_failure_recorded(share, refund):
                 # The registration does not list the failure, and its money may have moved to another date.
-                share = await self.legacy.follow_rebookings(share)
+                share = await self.unrecorded.follow_rebookings(share)
                 share = shares.setdefault(share.registration.id, share)
-            is_legacy = may_be_owed and not is_failure_recorded(share, refund)
-            failures.append(FailedRefund(refund, share, is_legacy))
+            is_unrecorded = may_be_owed and not _is_failure_recorded(share, refund)
+            failures.append(FailedRefund(refund, share, is_unrecorded))
         for share in shares.values():
-            _assign_owed(share, [failure for failure in failures if failure.share is share])
+            self._assign_owed(share, [failure for failure in failures if failure.share is share])
         return failures
 
+    def _assign_owed(self, share: PaymentShare, failures: list[FailedRefund]) -> None:
+        """Divide the debt of one payment share among its failed refunds, by setting their `owed_minor`."""
+        recorded_failures = [failure for failure in failures if _is_failure_recorded(share, failure.refund)]
+        _distribute_owed(
+            share.line.failed_minor,
+            [failure for failure in recorded_failures if not failure.refund.nothing_owed],
+        )
+        if unrecorded := [failure for failure in failures if failure.is_unrecorded]:
+            _distribute_owed(
+                self.unrecorded.still_owed_minor(share, [failure.refund for failure in unrecorded]),
+                unrecorded,
+            )
+        for failure in failures:
+            # Money that was never credited to a registration cannot be spent, so all of it stays owed.
+            if not failure.refund.recorded and not failure.refund.seen:
+                failure.owed_minor = failure.refund.amount_minor
 
-def _assign_owed(share: PaymentShare, failures: list[FailedRefund]) -> None:
-    """Divide the debt of one payment share among its failed refunds, by setting their `owed_minor`."""
-    recorded_failures = [failure for failure in failures if is_failure_recorded(share, failure.refund)]
-    _distribute_owed(
-        share.line.failed_minor,
-        [failure for failure in recorded_failures if not failure.refund.nothing_owed],
-    )
-    if legacy := [failure for failure in failures if failure.is_legacy]:
-        _distribute_owed(still_owed_minor(share, [failure.refund for failure in legacy]), legacy)
-    for failure in failures:
-        # Money that was never credited to a registration cannot be spent, so all of it stays owed.
-        if not failure.refund.recorded and not failure.refund.seen:
-            failure.owed_minor = failure.refund.amount_minor
+
+def _is_failure_recorded(share: PaymentShare, refund: OnlineRefund) -> bool:
+    """Whether the registration's account lists the refund as failed.
+
+    If the failure's command named no refund, the refund's id there is derived from the command id.
+    """
+    command = payment_command_id(share.event, share.line.payment.id, f"{refund.id}/failed")
+    return any(share.has_refund(name, RefundStatus.FAILED) for name in (refund.id, refund_id(command)))
 
 
 def _distribute_owed(owed_minor: int, failures: list[FailedRefund]) -> None:

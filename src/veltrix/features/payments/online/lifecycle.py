@@ -46,7 +46,6 @@ from veltrix.features.payments.online.purchases import Purchases, RecordedPaymen
 from veltrix.features.payments.online.records import PaymentRecord, RefundReason, Stage, payment_id
 from veltrix.features.payments.online.refund_takeover import RefundTakeover
 from veltrix.features.payments.online.refunds import OnlineRefundProcessor
-from veltrix.features.payments.online.refunds_legacy import too_late_minor
 from veltrix.features.payments.online.requested_polls import RequestedPolls
 from veltrix.features.payments.online.shares import PaymentShare, payment_share_of
 from veltrix.features.payments.online.step_inputs import NO_INPUTS, StepInputs, read_inputs
@@ -741,7 +740,7 @@ class OnlinePayments:
                 for share in await self._shares_after_payment(record.id, updated):
                     registration_id = share.registration.id
                     requested = [other for other in payment.refunds if other.registration == registration_id]
-                    late_minor = too_late_minor(share) - sum(refund.amount_minor for refund in requested)
+                    late_minor = share.too_late_minor - sum(refund.amount_minor for refund in requested)
                     if share.is_inactive and late_minor > 0:  # the organizer may have refunded it
                         late_shares.append((share, late_minor))
         self.refunds.add_late(payment, record.id, late_shares)

@@ -14,12 +14,12 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Pot, RefundStatus
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.history.accounts import summarized_online_payments
 from veltrix.domain.orders.registration import PaymentState, Registration
 from veltrix.features.payments.online.announced_refunds import online_payment_ids
 from veltrix.features.payments.online.lifecycle import OnlinePayments
 from veltrix.features.payments.online.purchases import closing_periods, open_checkout_of
 from veltrix.features.payments.online.records import PaymentRecord
-from veltrix.features.payments.online.refunds_legacy import legacy_online_payment_ids
 from veltrix.features.payments.online.unaccounted import UnaccountedStore
 from veltrix.foundation.jobs.reactions import Reaction, ReactionName, ReactionStore
 from veltrix.foundation.records.store import Record
@@ -134,9 +134,9 @@ def _payments_to_check(registration: Registration) -> Set[str]:
     Every process calls this for every fact, so it avoids the cost of building a `Statement`.
     """
     account = registration.account
-    if account is UNSET:  # no `Account`, as in data from older releases
+    if account is UNSET:
         is_owed = registration.payment_state() is PaymentState.REFUND_OWED
-        return legacy_online_payment_ids(registration) if is_owed else _NO_PAYMENTS
+        return summarized_online_payments(registration) if is_owed else _NO_PAYMENTS
     payment_ids = {funds.payment for funds in account.funds if funds.pot is Pot.OWED}
     for dispute in account.disputes:
         payment_ids.add(dispute.payment)

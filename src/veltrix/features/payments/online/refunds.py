@@ -18,7 +18,7 @@ If the payment is charged back meanwhile, the refund is cancelled where the prov
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence, Sized
 from copy import deepcopy
 from typing import Final
 
@@ -115,8 +115,7 @@ class OnlineRefundProcessor:
             self.add(payment, payment_id, amount_minor, RefundReason.TOO_LATE, share.registration)
             for share, amount_minor in late
         ]
-        shares = {share.registration.id: share for share, _ in late}
-        if _may_combine(payment, shares, owed=shares):
+        if _may_combine(payment, late):
             _combine(parts)
 
     async def advance(
@@ -310,8 +309,8 @@ class OnlineRefundProcessor:
             registration = failure.share.registration
             refund.registration = registration.id
             draft.value.note_version(registration.id, registration.version)
-            if failure.is_legacy:  # old releases did not record failures in the registration
-                if await self._failures.legacy.record_failure(
+            if failure.is_unrecorded:
+                if await self._failures.unrecorded.record_failure(
                     draft, refund, failure.share, failure.owed_minor
                 ):
                     return None
@@ -326,7 +325,7 @@ class OnlineRefundProcessor:
         self, payment: PaymentRecord, shares: Mapping[str, PaymentShare], owed: Mapping[str, int]
     ) -> bool:
         """Whether to wait for more refunds, because a booking's other dates may be about to be cancelled."""
-        if not _may_combine(payment, shares, owed):
+        if not _may_combine(payment, owed):
             return False
         changed_ms = max(share.registration.changed_ms for share in shares.values())
         has_just_changed = abs(self._clock.now_ms() - changed_ms) < _REFUND_GATHER_MS
@@ -349,7 +348,7 @@ class OnlineRefundProcessor:
             )
             if is_charged_back:
                 refund.state, refund.detail = RefundState.FAILED, _CHARGED_BACK
-        if _may_combine(payment, shares, owed):
+        if _may_combine(payment, owed):
             _combine(_unsent_refunds(payment))
         return len(ids)
 
@@ -506,14 +505,9 @@ def _unsent_refunds_by_order(payment: PaymentRecord) -> dict[str, list[OnlineRef
     return orders
 
 
-def _may_combine(payment: PaymentRecord, shares: Mapping[str, PaymentShare], owed: Iterable[str]) -> bool:
-    """Whether the refunds may be sent as one.
-
-    The payment must be for several occurrences (`dates`). Every registration whose id is in `owed` needs an
-    account, because until then a rollback to release 0.7.0 is possible, which would send each part again.
-    """
-    accounts = [shares[registration_id].registration.account for registration_id in owed]
-    return len(payment.dates) > 1 and bool(accounts) and all(account is not UNSET for account in accounts)
+def _may_combine(payment: PaymentRecord, owed: Sized) -> bool:
+    """Whether refunds are owed that may be sent as one, because the payment is for several occurrences."""
+    return len(payment.dates) > 1 and len(owed) > 0
 
 
 def _combine(parts: Sequence[OnlineRefund]) -> None:

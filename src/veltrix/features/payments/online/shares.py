@@ -45,6 +45,14 @@ class PaymentShare:
         """The refundable amount: the money held here, less the refunds that are being sent."""
         return self.line.held_minor - self.line.sending_minor
 
+    @property
+    def too_late_minor(self) -> int:
+        """The amount to refund of a payment that just arrived for tickets that no longer exist.
+
+        A registration without an account does not mark that money as owed.
+        """
+        return self.line.held_minor if self.registration.account is UNSET else self.line.automatic_minor
+
     def has_refund(self, refund_id: str, status: RefundStatus) -> bool:
         return refund_id in self.refunds and self.refunds[refund_id].status is status
 

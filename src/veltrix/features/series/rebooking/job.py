@@ -55,7 +55,7 @@ from veltrix.features.series.rebooking.replacement import (
 )
 from veltrix.foundation.commands.code_lookup import resolve_code_name
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
-from veltrix.foundation.commands.feature_interfaces import RefundAccounts
+from veltrix.foundation.commands.feature_interfaces import RebookedRefundAccounts
 from veltrix.foundation.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.foundation.jobs.runner import Abandoned, JobContext, JobKind, Postponed
 from veltrix.foundation.jobs.steps import NextStep, Step
@@ -121,7 +121,7 @@ class RebookingJob:
         event_cache: EventCache,
         gateway: CommandGateway,
         system_commands: SystemCommands,
-        refund_accounts: RefundAccounts,
+        refund_accounts: RebookedRefundAccounts,
         replacements: Replacements,
     ) -> None:
         self._clock = clock

@@ -30,7 +30,7 @@ from veltrix.pages.console.setup.event_presets import standard_text
 from veltrix.pages.console.tickets.form_values import Row
 from veltrix.pages.console.tickets.hall_edits import hall_errors_at, parse_bounded_count, with_rows
 from veltrix.pages.console.tickets.slot_forms import largest_party, parse_row_titles, row_settings
-from veltrix.pages.console.tickets.slot_times import RowTimes, convert_legacy_times, times_on
+from veltrix.pages.console.tickets.slot_times import RowTimes, times_on
 
 NEW_HALL: Final = "new"
 """The option of the `hall` field that creates a seating plan instead of reusing one."""
@@ -99,11 +99,6 @@ class KindForm(Row):
         pattern = " × ".join(shown) + " = {" + result + "}"  # each name in braces is a placeholder
         counts = {**factors, result: prod(factors.values())}
         return self.summary(pattern, **counts)
-
-
-def convert_legacy_rooms(fields: Fields) -> Fields:
-    """Convert the appointments or tours in a form that release 1.0.0 saved."""
-    return {"capacity": fields.get("seats", "")} | convert_legacy_times(fields)
 
 
 def date_fields(fields: Fields) -> list[str]:

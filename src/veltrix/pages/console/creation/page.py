@@ -25,6 +25,7 @@ from veltrix.domain.validation.event import is_time_zone
 from veltrix.domain.values import replace
 from veltrix.features.organizers.drafts import DraftOut
 from veltrix.features.series.schemas import SeriesOut
+from veltrix.features.upgrades.drafts import convert_draft
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.event_days import split_into_days
@@ -45,7 +46,6 @@ from veltrix.pages.console.creation.event_kinds import (
     ONE_EVENT,
     Blueprint,
     KindForm,
-    convert_legacy_rooms,
     date_fields,
 )
 from veltrix.pages.console.creation.hybrid import ONLINE, is_hybrid, with_online_ticket
@@ -54,7 +54,6 @@ from veltrix.pages.console.setup.new_event import (
     ACCOUNT_FIELDS,
     PAYMENT_METHOD_FIELDS,
     build_event_body,
-    convert_legacy_form,
     create,
     validate_basics,
 )
@@ -104,7 +103,7 @@ class NewEventPages(PageGroup):
         draft_id = visitor.query.get("draft", "")
         if re.fullmatch(_DRAFT_ID_PATTERN, draft_id):
             draft_fields = (await visitor.api.read(DraftOut, f"/v1/drafts/{draft_id}")).fields
-            return await self._form(visitor, draft_fields | {"draft": draft_id})
+            return await self._form(visitor, convert_draft(draft_fields) | {"draft": draft_id})
         chosen = {"kind": visitor.query.get("kind", FREE_PRESET)}
         return await self._form(
             visitor, await _default_fields(visitor) | EVENT_KINDS[_kind_of(chosen)].initial | chosen
@@ -130,7 +129,7 @@ class NewEventPages(PageGroup):
     @console_form("/events/new", "createEvent", Scope.WRITE)
     async def create(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Create the event. The `look` (preview) and `add_date` buttons only redisplay the form."""
-        fields = _expand_payment_methods(convert_legacy_rooms(convert_legacy_form(fields)))
+        fields = _expand_payment_methods(fields)
         if "look" in fields:
             return await self._form(visitor, fields)
         if "add_date" in fields:
@@ -194,7 +193,7 @@ class NewEventPages(PageGroup):
         faults: Mapping[str, str] | None = None,
     ) -> HttpResponse:
         """Render the form with these values, and a preview of as much as they already describe."""
-        fields = _expand_payment_methods(convert_legacy_rooms(convert_legacy_form(fields)))
+        fields = _expand_payment_methods(fields)
         fields["pay"] = " ".join(filter(fields.get, PAYMENT_METHOD_FIELDS))
         fields.setdefault("draft", visitor.new_key())
         kind = _kind_of(fields)

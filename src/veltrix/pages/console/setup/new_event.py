@@ -138,22 +138,6 @@ def parse_start_and_end(fields: Fields) -> dict[str, str]:
     return {"starts_at": begins, "ends_at": ends}
 
 
-def convert_legacy_form(fields: Fields) -> Fields:
-    """Convert a form saved by release 0.3, which had separate day and time fields and ticket rows.
-
-    The price is taken from the first ticket row.
-    """
-    if "day" not in fields:
-        return dict(fields)
-    converted = {
-        name: text for name, text in fields.items() if not re.fullmatch(r"t\d+\..*|rows|ticket", name)
-    }
-    day, last_day = converted.pop("day"), converted.pop("last_day", "")
-    converted["begins"] = f"{day}T{converted.pop('starts', '')}"
-    converted["ends"] = f"{last_day or day}T{converted['ends']}" if converted.get("ends") else ""
-    return converted | {"price": fields.get("t0.price", ""), "at_door": "1" if fields.get("t0.price") else ""}
-
-
 def _early_until(starts_at: str, zone: str, now: datetime) -> str | None:
     """Return the end of the early price in ISO 8601, or None if there is none."""
     try:

@@ -48,7 +48,7 @@ from veltrix.pages.console.tickets.slot_forms import (
     close_slots_patch,
     row_fields,
 )
-from veltrix.pages.console.tickets.slot_times import RowTimes, convert_legacy_times, row_times
+from veltrix.pages.console.tickets.slot_times import RowTimes, row_times
 from veltrix.ports.access import Scope
 
 _ROW_PATH: Final = "/events/{event}/slots/rows/{row}"
@@ -106,7 +106,6 @@ class SlotPages(PageGroup):
     @console_form("/events/{event}/slots/new", "addSlots", Scope.WRITE)
     async def add(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event = await read_event(visitor)
-        fields = convert_legacy_times(fields)
         if "preview" in fields:
             return await _form(visitor, event, None, fields)
         with on_problem(_form, visitor, event, None, fields):
@@ -142,7 +141,6 @@ class SlotPages(PageGroup):
     @console_form(f"{_ROW_PATH}/edit", "changeSlots", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event, row = await _event_and_row(visitor)
-        fields = convert_legacy_times(fields)
         if "preview" in fields:
             return await _form(visitor, event, row, fields)
         with on_problem(_form, visitor, event, row, fields):

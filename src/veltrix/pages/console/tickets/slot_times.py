@@ -64,11 +64,6 @@ class _Entry(NamedTuple):
     end: time | None
 
 
-def convert_legacy_times(fields: Fields) -> Fields:
-    """Convert a form of release 1.0.0, which had one period in two fields."""
-    return fields | {"times": f"{fields['time']}-{fields.get('until', '')}"} if "time" in fields else fields
-
-
 def time_fields(view: SlotRowView) -> Fields:
     """Return the form's values for a row's times. A long run of evenly spaced slots becomes a period."""
     row, slots = view.settings, view.shown_slots

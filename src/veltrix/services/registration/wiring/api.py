@@ -100,6 +100,8 @@ from veltrix.features.series.presentations import SeriesPresentationOperations
 from veltrix.features.series.rebooking.operations import RebookingOperations
 from veltrix.features.series.revenue import SeriesRevenueOperations
 from veltrix.features.series.update_operations import SeriesUpdateOperations
+from veltrix.features.upgrades.duplicate_questions import DuplicateQuestions
+from veltrix.features.upgrades.imported_transfers import ImportedTransfers
 from veltrix.formats.encoding.encryption import AddressHashes
 from veltrix.foundation.jobs.files import JobFileOperations
 from veltrix.pages.site.common.pages import Pages
@@ -294,7 +296,6 @@ def _bank_statements(base: Foundation, features: Features) -> list[object]:
     locks = base.stores.locks
     queries = ports.queries
     clock = ports.clock
-    refund_accounts = base.stores.refund_accounts
     history = SeenPaymentStore(ports.documents, base.signer, ports.entropy)
     unmatched = base.stores.unmatched_payments
     allocator = BookingTransferAllocator(queries, features.bookings.actions)
@@ -305,7 +306,11 @@ def _bank_statements(base: Foundation, features: Features) -> list[object]:
     returned_refunds = ReturnedRefunds(
         base.stores.refund_files, base.refund_accounts, features.bank_refunds.files
     )
-    planner = StatementPlanner(queries, clock, matcher, history, unmatched, refund_accounts, returned_refunds)
+    imported = ImportedTransfers(unmatched, base.stores.accounts_by_registration, clock)
+    duplicates = DuplicateQuestions(unmatched, recorder, clock)
+    planner = StatementPlanner(
+        queries, clock, matcher, history, unmatched, imported.claim_ids, returned_refunds
+    )
     importer = StatementImporter(
         queries,
         clock,
@@ -314,6 +319,7 @@ def _bank_statements(base: Foundation, features: Features) -> list[object]:
         history,
         unmatched,
         recorder,
+        duplicates.close,
         base.stores.restores,
         base.stores.statement_times,
     )
@@ -323,7 +329,16 @@ def _bank_statements(base: Foundation, features: Features) -> list[object]:
             ports, base.settings, base.signer, event_cache, features.jobs.files, reader, importer, base.orders
         ),
         UnmatchedPaymentOperations(
-            ports, event_cache, locks, bookings, allocator, history, unmatched, recorder, returned_refunds
+            ports,
+            event_cache,
+            locks,
+            bookings,
+            allocator,
+            history,
+            unmatched,
+            recorder,
+            duplicates.close,
+            returned_refunds,
         ),
     ]
 

@@ -38,7 +38,6 @@ from veltrix.features.payments.online.books.statements import ProviderStatements
 from veltrix.features.payments.online.failed_refunds import FailedRefunds
 from veltrix.features.payments.online.lifecycle import OnlinePayments
 from veltrix.features.payments.online.purchases import Purchases
-from veltrix.features.payments.online.refunds_legacy import LegacyFailures
 from veltrix.features.payments.online.shares import PaymentShareLookup
 from veltrix.features.payments.online.takeover import PaymentTakeover
 from veltrix.features.payments.online.test_mode_cleanup import TestModeCleanup
@@ -72,12 +71,13 @@ from veltrix.features.series.passes.sync import PassSaleSync
 from veltrix.features.series.rebooking.copying import RegistrationCopier
 from veltrix.features.series.rebooking.job import RebookingJob
 from veltrix.features.series.rebooking.offers import Rebookings
-from veltrix.features.series.rebooking.rebooking_legacy import LegacyRebookingJob
 from veltrix.features.series.rebooking.replacement import Replacements
 from veltrix.features.series.records import SeriesStore
 from veltrix.features.series.update_recipients import UpdateRecipients
 from veltrix.features.series.updates import SeriesUpdates
 from veltrix.features.tasks.change_tasks import ChangeTaskFinder
+from veltrix.features.upgrades.failed_refunds import UnrecordedFailureRepair
+from veltrix.features.upgrades.rebooking_job import BegunRebookingJob
 from veltrix.foundation.commands.decisions import DecisionOperations
 from veltrix.foundation.jobs.api_requests import JobApiClient
 from veltrix.foundation.jobs.files import TemporaryFiles
@@ -245,11 +245,11 @@ class SeriesParts:
         self.rebooking = _rebookings(
             base, runner, self.generator.store, invoices.build_invoice_request, refund_files
         )
-        self.legacy_rebooking = LegacyRebookingJob(
+        self.begun_rebookings = BegunRebookingJob(
             base.ports.clock,
             base.event_cache,
             base.system_commands,
-            base.stores.refund_accounts,
+            base.stores.accounts_by_registration,
             self.rebooking.replacements,
             invoices.buyer,
         )
@@ -558,7 +558,7 @@ class Features:
             series.generator.job_kind,
             series.updates.job_kind,
             series.rebooking.job_kind,
-            series.legacy_rebooking.job_kind,
+            series.begun_rebookings.job_kind,
             self.bookings.actions.job_kind,
             self.bookings.email_sync.job_kind,
             series.pass_sales.job_kind,
@@ -589,7 +589,7 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
     )
     shares = PaymentShareLookup(base.ports.queries, base.event_cache)
     rebookings = rebooking_records(base.ports.documents, base.signer, base.ports.entropy)
-    legacy = LegacyFailures(shares, rebookings, purchases.submit)
+    unrecorded = UnrecordedFailureRepair(shares, rebookings, purchases.submit)
     test_mode_cleanup = TestModeCleanup(
         records, base.stores.test_provider, purchases.submit, base.ports.clock
     )
@@ -601,7 +601,7 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
         base.stores.payment_accounts,
         purchases,
         FailedRefunds(
-            shares, legacy, UnresolvedRefundIndex(base.ports.documents, base.ports.clock, base.meters)
+            shares, unrecorded, UnresolvedRefundIndex(base.ports.documents, base.ports.clock, base.meters)
         ),
         test_mode_cleanup,
         mails.payers,
@@ -739,7 +739,7 @@ def _rebookings(
     cache = base.event_cache
     gateway = base.submitter.gateway
     commands = base.system_commands
-    accounts = base.stores.refund_accounts
+    accounts = base.stores.accounts_by_registration
     copier = RegistrationCopier(base.submitter, base.stores.answer_files)
     replacements = Replacements(
         base.ports, base.signer, cache, base.submitter, store, copier, build_invoice_request

@@ -62,6 +62,7 @@ from veltrix.features.registrations.rows import RegistrationRows
 from veltrix.features.registrations.text_search import TextSearch
 from veltrix.features.series.passes.visits import VisitStore
 from veltrix.features.series.records import SeriesStore
+from veltrix.features.upgrades.refund_accounts import AccountsByRegistration
 from veltrix.foundation.commands.cache_updates import CacheUpdates
 from veltrix.foundation.commands.code_lookup import AccessCodeLookup
 from veltrix.foundation.commands.consistent_reads import ConsistentReads
@@ -167,11 +168,17 @@ class Stores:
         self.follow_settings = FollowSettingsStore(ports.documents, signer, ports.entropy, ports.clock)
         self.sale_alerts = SaleAlertStore(ports.documents, signer, ports.entropy, ports.clock)
         self.refund_accounts = RefundAccountStore(ports.documents, ports.vault, signer, ports.entropy)
+        self.accounts_by_registration = AccountsByRegistration(
+            ports.documents, ports.vault, signer, ports.entropy
+        )
         self.unmatched_payments = UnmatchedPaymentStore(
             ports.documents, ports.queries, ports.vault, signer, ports.entropy
         )
         self.refund_files = RefundFileStore(ports.documents, signer, ports.entropy)
-        self.bank_records = bank_records(ports.documents, ports.queries, ports.vault, signer, ports.entropy)
+        self.bank_records = [
+            *bank_records(ports.documents, ports.queries, ports.vault, signer, ports.entropy),
+            self.accounts_by_registration.personal,
+        ]
         self.changes = RecordChangeLog(ports, signer)
         self.restores = RestoreStore(ports.documents)
         self.lifted_suppressions = LiftedSuppressions(ports.documents, signer, ports.entropy)
@@ -352,6 +359,7 @@ class Foundation:
             self.event_cache,
             self.booked_occurrences,
             self.stores.refund_accounts,
+            self.stores.accounts_by_registration,
             self.stores.refund_files,
         )
 

@@ -97,7 +97,9 @@ def erasure_job_kinds(base: Foundation, features: Features) -> list[JobKind[Any,
 
 
 def personal_data_stores(base: Foundation, features: Features) -> list[PersonalDataStore]:
-    accounts = BankAccountData(base.stores.refund_accounts, base.stores.refund_files)
+    accounts = BankAccountData(
+        base.stores.refund_accounts, base.stores.accounts_by_registration, base.stores.refund_files
+    )
     return [
         NoteData(base.stores.notes),
         TemporaryFileData(features.jobs.files),

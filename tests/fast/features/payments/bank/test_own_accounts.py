@@ -98,10 +98,8 @@ async def test_no_refund_goes_to_an_account_of_the_organizer(own, is_stored):
 async def store_legacy_account(platform, registration_view, account, *, entered):
     """Store a refund account as release 0.7.0 did. `entered` means typed in, not read from a statement."""
     registration = await platform.ledger.registration(registration_view["id"])
-    accounts = platform.service.foundation.stores.refund_accounts
-    await accounts.save_for_registration(
-        "acme", registration, account, platform.clock.now_ms(), entered=entered
-    )
+    accounts = platform.service.foundation.stores.accounts_by_registration
+    await accounts.save("acme", registration, account, platform.clock.now_ms(), entered=entered)
 
 
 async def test_the_account_that_pays_a_refund_cannot_receive_it():

@@ -59,13 +59,14 @@ async def downgrade_records_to_0_7(platform):
     answers = RecordStore(platform.documents, platform.signer, platform.entropy, "payment-answer", bytes)
     for record in await answers.page("acme", limit=100):
         await answers.change(record, b"")
-    accounts = platform.service.foundation.stores.refund_accounts
+    stores = platform.service.foundation.stores
+    accounts, by_registration = stores.refund_accounts, stores.accounts_by_registration
     for event in [view.event.id async for view in find_events(platform.ledger, EventQuery("acme"))]:
         for registration in await platform.ledger.registrations(Filter(event), after=-1, limit=100):
             payments = registration.account.payments if registration.account else ()
             references = [payment.reference for payment in payments]
             for reference, account in (await accounts.paying("acme", references)).items():
-                await accounts.save_for_registration("acme", registration, account, now_ms=1, entered=False)
+                await by_registration.save("acme", registration, account, now_ms=1, entered=False)
                 await platform.documents.remove("acme", "paying-account", reference)
 
 

@@ -112,7 +112,7 @@ async def test_sale_opens_earlier_only_if_the_organizer_chooses_that(choice, ope
 async def test_set_up_shift_is_on_the_morning_of_the_race():
     async with running_console() as (platform, _, sign_in):
         race = await open_event_client(platform, starts_at="2031-06-01T07:00", ends_at="2031-06-01T15:00")
-        shift = {"kind": "extra", "titles": "Helpers", "capacity": "3", "time": "04:30", "until": "07:00"}
+        shift = {"kind": "extra", "titles": "Helpers", "capacity": "3", "times": "04:30-07:00"}
         browser = await sign_in()
         await browser.send(form_of(await next_page(browser, f"{race.console}/slots/new", **shift)))
         assert list((await race.slot_starts()).values()) == ["2031-06-01T04:30"]

@@ -13,10 +13,11 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.console.opening import SELLER
+from veltrix.features.upgrades.drafts import convert_draft
 from veltrix.formats.texts import CONSOLE_LANGUAGES, texts
 from veltrix.pages.console.common.forms import slugify
 from veltrix.pages.console.setup.event_presets import PRESETS
-from veltrix.pages.console.setup.new_event import build_event_body, convert_legacy_form, parse_start_and_end
+from veltrix.pages.console.setup.new_event import build_event_body, parse_start_and_end
 
 NEW_EVENT_FORM = {
     "kind": "talk",
@@ -103,14 +104,12 @@ def test_early_morning_end_time_moves_to_next_day():
         assert parse_start_and_end({"begins": begins, "ends": ends}) == {"starts_at": begins, "ends_at": end}
 
 
-def test_form_from_previous_release_is_converted():
+def test_a_draft_with_separate_day_and_time_is_converted():
     old = {"title": "Party", "day": "2031-06-10", "starts": "20:00", "ends": "02:00", "t0.price": "5"}
-    created = build_event_body(
-        convert_legacy_form(old | {"rows": "3", "seats": "100", "time_zone": "UTC"}), NOW
-    )
+    created = build_event_body(convert_draft(old | {"rows": "3", "seats": "100", "time_zone": "UTC"}), NOW)
     assert (created["starts_at"], created["ends_at"]) == ("2031-06-10T20:00", "2031-06-11T02:00")
     assert created["categories"][0]["price"]["amount_minor"] == 500
-    assert convert_legacy_form(old | {"last_day": "2031-06-12"})["ends"] == "2031-06-12T02:00"
+    assert convert_draft(old | {"last_day": "2031-06-12"})["ends"] == "2031-06-12T02:00"
 
 
 async def test_second_event_with_same_title_gets_numbered_slug():

@@ -18,8 +18,7 @@ ONE_DAY_TICKET = DAY_TICKETS | {"categories": [{"key": "fri", "days": ["day-1"]}
 NEW_SLOTS_FORM = {
     "kind": "entry",
     "titles": "Show",
-    "time": "19:00",
-    "until": "21:00",
+    "times": "19:00-21:00",
     "minutes": "60",
     "capacity": "2",
 }

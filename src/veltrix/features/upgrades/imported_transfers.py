@@ -14,22 +14,37 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 
-from veltrix.features.payments.bank.refund_account_store import RefundAccountStore
 from veltrix.features.payments.bank.statement_history import iban_of
 from veltrix.features.payments.bank.statement_ids import IdAllocator, IdGroup, PaymentIds
 from veltrix.features.payments.bank.statement_plan import Plan, run_concurrently
 from veltrix.features.payments.bank.statement_scope import StatementScope
 from veltrix.features.payments.bank.unmatched_payments import QuestionIndex, UnmatchedPaymentStore
+from veltrix.features.upgrades.refund_accounts import AccountsByRegistration
 from veltrix.formats.formatting.formats import local_day
+from veltrix.ports.system import Clock
 
 
-class LegacyImports:
+class ImportedTransfers:
+    def __init__(self, store: UnmatchedPaymentStore, accounts: AccountsByRegistration, clock: Clock) -> None:
+        self._store = store
+        self._accounts = accounts
+        self._clock = clock
+
+    async def claim_ids(
+        self, scope: StatementScope, plans: Sequence[Plan], questions: QuestionIndex, ids: IdAllocator
+    ) -> None:
+        await _Matcher(self._store, self._accounts, scope, questions, ids, self._clock.now_ms()).recognize(
+            plans
+        )
+
+
+class _Matcher:
     """Matches the payments of one file against the ids that releases up to 0.7.0 used."""
 
     def __init__(
         self,
         store: UnmatchedPaymentStore,
-        refund_accounts: RefundAccountStore,
+        refund_accounts: AccountsByRegistration,
         scope: StatementScope,
         questions: QuestionIndex,
         ids: IdAllocator,
@@ -45,11 +60,11 @@ class LegacyImports:
     async def recognize(self, plans: Sequence[Plan]) -> None:
         """Add the claimed ids to each `plan.seen`, or flag a possible duplicate if the match is uncertain."""
         await run_concurrently(self._claim_row_hash_id, plans)
-        legacy_event_ids = sorted(self._questions.legacy_events)
+        event_ids = sorted(self._questions.events_without_keys)
         plans_by_group: dict[IdGroup, list[Plan]] = defaultdict(list)
         for plan in plans:
             if not await self._ids.is_recorded(plan.seen.command):
-                for group in self._groups_of(plan, legacy_event_ids):
+                for group in self._groups_of(plan, event_ids):
                     plans_by_group[group].append(plan)
         await run_concurrently(lambda group: self._claim_ids(group, plans_by_group[group]), plans_by_group)
 
@@ -90,13 +105,13 @@ class LegacyImports:
                     plan.seen.command = command
 
     async def _claim_ids(self, group: IdGroup, plans: list[Plan]) -> None:
-        """Assign the group's legacy ids to the plans, or flag possible duplicates if that is ambiguous.
+        """Assign the group's unclaimed ids to the plans, or flag possible duplicates if that is ambiguous.
 
         An id is settled if its payment was recorded or its question was answered. With two settled ids and
         two equal transfers in the file, each transfer normally claims one. With three transfers, all are
         flagged.
         """
-        unclaimed = await self._ids.legacy_ids(group, len(plans))
+        unclaimed = await self._ids.unclaimed_ids(group, len(plans))
         open_ids = [ids for ids in unclaimed if ids.question in self._questions.open]
         settled_ids = [ids for ids in unclaimed if ids.question not in self._questions.open]
         remaining_plans = await self._claim_open_questions(plans, open_ids)

@@ -4,7 +4,8 @@ To move a paid €20 ticket from Tuesday to Friday, the job holds a seat in a `n
 records a payment of -€20 on the `old` registration and of €20 on the new one, confirms the new one, and
 cancels the old one.
 
-The job only finishes stored rebookings of this kind. All new rebookings use `job.py`.
+The job only finishes stored rebookings of this kind. All new rebookings use
+`series/rebooking/job.py`.
 """
 
 from __future__ import annotations
@@ -41,9 +42,9 @@ from veltrix.features.series.rebooking.replacement import (
     keeps_confirmation,
     rebooking_booking_id,
 )
+from veltrix.features.upgrades.refund_accounts import AccountsByRegistration
 from veltrix.formats.formatting.formats import local_day
 from veltrix.foundation.commands.event_cache import EventCache
-from veltrix.foundation.commands.feature_interfaces import RefundAccounts
 from veltrix.foundation.jobs.runner import JobContext, JobKind
 from veltrix.foundation.jobs.steps import NextStep, Step
 from veltrix.foundation.jobs.system_commands import SystemCommands
@@ -58,14 +59,14 @@ FindBuyer = Callable[[Registration], Awaitable[Buyer | None]]
 """Finds the buyer on a registration's invoice, if an invoice was issued or requested."""
 
 
-class LegacyParams(msgspec.Struct):
+class BegunRebooking(msgspec.Struct):
     """The registration to rebook, and the event of the new occurrence."""
 
     registration: str
     to: str
 
 
-class LegacyProgress(msgspec.Struct, omit_defaults=True):
+class RebookingProgress(msgspec.Struct, omit_defaults=True):
     """The state that the job saves between its steps."""
 
     confirmed: bool | UnsetType = UNSET
@@ -79,16 +80,16 @@ class LegacyProgress(msgspec.Struct, omit_defaults=True):
     """The day on which each payment arrived; "" for today."""
 
 
-_Context = JobContext[LegacyParams, LegacyProgress]
+_Context = JobContext[BegunRebooking, RebookingProgress]
 
 
-class LegacyRebookingJob:
+class BegunRebookingJob:
     def __init__(
         self,
         clock: Clock,
         event_cache: EventCache,
         system_commands: SystemCommands,
-        refund_accounts: RefundAccounts,
+        refund_accounts: AccountsByRegistration,
         replacements: Replacements,
         find_buyer: FindBuyer,
     ) -> None:
@@ -98,7 +99,7 @@ class LegacyRebookingJob:
         self._refund_accounts = refund_accounts
         self._replacements = replacements
         self._find_buyer = find_buyer
-        self.job_kind = JobKind("series-date", LegacyParams, LegacyProgress, self.step, indivisible=True)
+        self.job_kind = JobKind("series-date", BegunRebooking, RebookingProgress, self.step, indivisible=True)
 
     async def step(self, context: _Context) -> NextStep:
         """Run the next idempotent step.
@@ -187,7 +188,7 @@ class LegacyRebookingJob:
         await replacements.add_to_booking(organizer, old, new)
         return new
 
-    def _list_payments(self, progress: LegacyProgress, event: Event, old: Registration) -> None:
+    def _list_payments(self, progress: RebookingProgress, event: Event, old: Registration) -> None:
         """Store in `progress` the unrefunded part of each payment, and the day on which it arrived."""
         zone = event.spec.time_zone
         now_ms = self._clock.now_ms()
