@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 _COLOUR: Final = re.compile(r"#[0-9a-f]{6}", re.ASCII)
 _MIN_CONTRAST: Final = 4.6
-"""A little more than the 4.5 of WCAG 2.2 (1.4.3), because colours are rounded."""
+"""A little more than the 4.5 of WCAG 2.2, because colours are rounded."""
 _WHITE: Final = (255, 255, 255)
 _BLACK: Final = (0, 0, 0)
 _LIGHT_BACKGROUND: Final = (243, 244, 246)

@@ -116,7 +116,7 @@ API_TESTS: Final = (
     "tests/fast/features/events/test_paused_courses.py",
     "tests/fast/features/rescheduling/test_refunds_after_moves.py",
     "tests/fast/features/invoices/test_postponed_events.py",
-    "tests/fast/features/invoices/test_vat_repair.py",
+    "tests/fast/features/upgrades/test_vat_repair.py",
     "tests/fast/features/registrations/test_donors.py",
     "tests/fast/features/registrations/test_whole_groups.py",
     "tests/fast/features/series/passes/test_breaks.py",

@@ -1,8 +1,7 @@
 """Combines a month's journal entries into payments and refunds as a bank or provider statement shows them.
 
 The journal records every movement of money, with a separate entry (a share) for each ticket and registration
-that a payment concerns. The accounting export needs one line per payment instead. "Rules 10" is the last
-version of the business rules that did not write journal entries itself.
+that a payment concerns. The accounting export needs one line per payment instead.
 """
 
 from __future__ import annotations
@@ -44,8 +43,8 @@ class CashDetails(NamedTuple):
     """The payment reference that Veltrix assigned to the registration."""
     payer: str
     """The name on the bank statement, else the buyer's name. Empty if the person was erased."""
-    is_legacy: bool
-    """Whether the entry was derived from data of rules 10 or earlier."""
+    is_derived: bool
+    """Whether the entry was derived from a registration without an account."""
 
 
 @dataclass(slots=True)
@@ -104,7 +103,7 @@ def _sort_key(row: JournalRow) -> tuple[str, int, int, int, int]:
 def _join_shares(lines: Iterable[CashLine]) -> list[CashLine]:
     """Merge lines that have different ids but belong to one transaction for a booking of several occurrences.
 
-    This applies to refunds, and to payments under rules 10 or earlier. Refunds through a payment provider
+    This applies to refunds, and to payments whose entries were derived. Refunds through a payment provider
     stay separate, because the provider refunds each occurrence separately.
     """
     joined: list[CashLine] = []
@@ -115,7 +114,7 @@ def _join_shares(lines: Iterable[CashLine]) -> list[CashLine]:
         if entry.kind in (*REFUND_KINDS, *CHARGEBACK_KINDS):
             may_be_share = entry.source is not MoneySource.PROVIDER
         else:
-            may_be_share = line.details.is_legacy
+            may_be_share = line.details.is_derived
         earlier = latest.get(key) if may_be_share else None
         if earlier is not None and earlier.registrations.isdisjoint(line.registrations):
             earlier.absorb(line)

@@ -137,7 +137,7 @@ class BooksReader:
             month,
             is_read_by_account,
             month_cash_lines,
-            # Months closed by release 0.9.0 or earlier did not list the causes of a difference.
+            # A month keeps the layout in which it was closed.
             is_itemized=closing is None or closing.is_itemized or bool(late_statements),
         )
         async for page in self._statements.rows.records.pages(organizer):
@@ -235,7 +235,7 @@ class BooksReader:
             references.get(cash.entry.refund or cash.entry.payment, ""),
             order_reference,
             name,
-            is_legacy=snapshot.account is UNSET,
+            is_derived=snapshot.account is UNSET,
         )
 
 

@@ -128,7 +128,7 @@ class SourceLoader:
         needing_attention, _ = await self._orders.events_needing_attention(organizer)
         events.update(needing_attention)
         # Start from the events that the last earlier closing listed, which are the keys of its `titles`.
-        # Closings of release 0.9.0 or earlier (not `is_itemized`) are not used for that.
+        # Only itemized closings are used for that.
         if earlier_closed_months := [
             name for name, closing in closed.closings.items() if name < month and closing.is_itemized
         ]:

@@ -117,7 +117,7 @@ def sheets_of(books: Books, language: str) -> Iterator[Sheet]:
             for day, entry, item in books.unaccounted
         ]
         yield sheet("unaccounted", _UNACCOUNTED_COLUMNS, rows)
-    if report.has_old_layout:  # a month that release 0.8.0 closed has none of the following sheets
+    if report.has_old_layout:  # it has none of the following sheets
         return
     yield sheet("sales", _SALE_COLUMNS, _sale_rows(books, language))
     yield sheet("owed", _OPEN_AMOUNT_COLUMNS, _owed_rows(books, language))

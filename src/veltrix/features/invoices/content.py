@@ -151,14 +151,14 @@ class InvoiceTexts(msgspec.Struct, omit_defaults=True):
     paid_on: str = ""
     """The day of a receipt's last payment, or `PAID_ON_ISSUE` for the first document's date."""
     look: InvoiceBranding | None = None
-    """The logo and colour. None up to release 0.5, whose documents keep their original wording."""
+    """The logo and colour. A document without them keeps its original wording."""
     profile: Profile | None = None
     buyer_email: str = ""
     """The buyer's e-mail address, stored only if `profile` requires it."""
     about_date: str = ""
     """The date of the document that is cancelled or replaced. Added on reading, never stored."""
     conventions: InvoiceConventions | None = None
-    """The formatting. None up to release 0.7.0, whose documents keep German conventions."""
+    """The formatting. A document without it keeps German conventions."""
 
 
 _decoder = msgspec.json.Decoder(InvoiceTexts)

@@ -1,7 +1,7 @@
 """Stores what an organizer's invoices say about the seller: name, address, tax numbers and notes.
 
 The API and the code that issues invoices see one `InvoiceDetails` object. It is stored as two records,
-`_BasicDetails` and `_ExtraDetails`, so that release 0.7.0 can still read the fields that it knows.
+`_BasicDetails` and `_ExtraDetails`.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class BuyerForm(NamedTuple):
 
 
 class _ExtraDetails(msgspec.Struct):
-    """Newer seller fields, stored separately because release 0.7.0 rejects unknown `_BasicDetails` fields."""
+    """The other seller fields. A new field belongs here, because this record ignores unknown fields."""
 
     contact: str = ""
     phone: str = ""
@@ -57,7 +57,7 @@ class _ExtraDetails(msgspec.Struct):
 
 
 class _BasicDetails(msgspec.Struct, forbid_unknown_fields=True):
-    """The stored seller fields that release 0.7.0 can read. `InvoiceDetails` describes them."""
+    """Fields of `InvoiceDetails`. During an update, a process would refuse a record with another field."""
 
     name: Line
     street: Line = ""

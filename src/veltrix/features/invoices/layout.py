@@ -3,8 +3,8 @@
 The inputs are the stored `Invoice`, with its amounts in minor units such as cents, and its decrypted names
 and addresses (`InvoiceTexts`). The same layout serves receipts and credit notes (`invoice.cancels`).
 
-The PDF is rendered anew for each download, but an issued invoice must never change. Invoices from earlier
-releases therefore keep the wording and formats of those releases.
+The PDF is rendered anew for each download, but an issued invoice must never change. An invoice therefore
+keeps the wording and formats that it was issued with.
 """
 
 from __future__ import annotations
@@ -49,8 +49,7 @@ def electronic_of(invoice: Invoice, content: InvoiceTexts) -> bytes | None:
     return _InvoiceLayout(invoice, content).electronic()
 
 
-def _lines_until_0_7(party: InvoiceParty) -> list[str]:
-    """Return the address lines as releases up to 0.7.0 printed them."""
+def _german_address_lines(party: InvoiceParty) -> list[str]:
     return [party.street, f"{party.postal_code} {party.city}".strip()]
 
 
@@ -58,10 +57,10 @@ class _InvoiceLayout:
     def __init__(self, invoice: Invoice, content: InvoiceTexts) -> None:
         self._invoice = invoice
         self._content = content
-        # An invoice stores its country's conventions for addresses, numbers and labels. Invoices of releases
-        # up to 0.7.0 have none, and keep the German ones.
+        # An invoice stores its country's conventions for addresses, numbers and labels. An invoice without
+        # them keeps the German ones.
         self._conventions = content.conventions or InvoiceConventions(
-            _lines_until_0_7(content.seller), _lines_until_0_7(content.buyer)
+            _german_address_lines(content.seller), _german_address_lines(content.buyer)
         )
         self._words: Mapping[str, Any] = {**texts(invoice.language, "invoices"), **self._conventions.words}
         self._has_vat = any(line.tax_bp for line in invoice.lines)
@@ -84,7 +83,7 @@ class _InvoiceLayout:
         invoice, content, words = self._invoice, self._content, self._words
         kind = kind_of(invoice, content, invoice.language)
         abroad = content.buyer.country != content.seller.country
-        # Invoices of releases up to 0.5 have no stored branding (`look`), and omit the seller's country.
+        # An invoice without a stored branding (`look`) omits the seller's country.
         seller = self._address(
             content.seller, self._conventions.seller_lines, with_country=abroad and content.look is not None
         )
@@ -271,18 +270,18 @@ class _InvoiceLayout:
     def _how_to_pay(self) -> str:
         """Return the key of the text that asks for payment."""
         invoice = self._invoice
-        # Only invoices of releases up to 0.5 lack a stored branding (`look`).
-        has_legacy_wording = self._content.look is None
+        # An invoice without a stored branding (`look`) keeps its original wording.
+        has_original_wording = self._content.look is None
         if invoice.due is not UNSET:
             # A reservation may expire just after midnight, so ask for payment "before" a future due day.
-            return "pay_until" if has_legacy_wording or invoice.due <= invoice.date else "pay_before"
+            return "pay_until" if has_original_wording or invoice.due <= invoice.date else "pay_before"
         if not self._content.at_door:
             return "pay"
         if invoice.undated:
             return "pay_at_door_begun"
         # "pay_at_door" names the event's first day, which does not suit an event that has begun, or tickets
         # that are valid on any day.
-        if has_legacy_wording or (invoice.date <= invoice.starts and not self._content.any_day):
+        if has_original_wording or (invoice.date <= invoice.starts and not self._content.any_day):
             return "pay_at_door"
         return "pay_at_door_begun" if invoice.date <= invoice.ends else "pay"
 

@@ -159,8 +159,8 @@ class _InvoicedOrder:
 class MonthlyReport:
     """The report of one month, built from its orders' documents and their journal rows up to `position`.
 
-    Up to version 10 of the business rules, a transferred ticket got its own order but stayed on the previous
-    holder's invoice. The recipient's part of that invoice is `received`, and is no document of its own.
+    A transferred ticket may have got its own order, and yet have stayed on the previous holder's invoice. The
+    recipient's part of that invoice is `received`, and is no document of its own.
     """
 
     def __init__(
@@ -179,7 +179,7 @@ class MonthlyReport:
         """The month's payments, refunds and chargebacks."""
         self.sales: list[ListedSale] = []
         self.has_old_layout = month in closed.closings and not closed.closings[month].closed_ms
-        """Whether the month was closed by release 0.8.0.
+        """Whether the month was closed without a time.
 
         Its export stays as it was then: without the `credited` total and the sheets added since.
         """

@@ -180,8 +180,8 @@ def _split_billing(
 ) -> tuple[Registration, list[Registration]]:
     """Return the billing registration, and the other registrations that its invoice covers.
 
-    Old versions of the business rules could issue a separate invoice for one occurrence of a booking. If
-    `start` has such an invoice, it is returned alone.
+    One occurrence of a booking may have a stored invoice of its own. If `start` has such an invoice, it is
+    returned alone.
     """
     invoiced = [candidate for candidate in registrations if invoices_of(candidate, order)]
     for separate in invoiced[1:]:
@@ -206,12 +206,12 @@ def _invoice_ticket_numbers(
     """
     invoice = open_invoice(billing, order)
     invoiced_lines = () if invoice is None else other_lines(invoice, billing)
-    # An invoice from before version 9 of the business rules keeps its smaller spacing. Its lines for other
-    # registrations name no event, and have low ticket numbers.
-    uses_legacy_spacing = any(
+    # An invoice with the short spacing keeps it. Its lines for other registrations name no event, and have
+    # low ticket numbers.
+    uses_short_spacing = any(
         not line.event and line.ticket_numbers[0] < INVOICE_DATE_OFFSET for line in invoiced_lines
     )
-    spacing = SHORT_INVOICE_DATE_OFFSET if uses_legacy_spacing else INVOICE_DATE_OFFSET
+    spacing = SHORT_INVOICE_DATE_OFFSET if uses_short_spacing else INVOICE_DATE_OFFSET
     # Offset 0 is reserved for the billing registration. Unless that is the first root, all trees move up.
     first_range = 0 if billing is nodes[0].registration else 1
     offsets: dict[str, int] = {}

@@ -122,9 +122,8 @@ class InvoiceKeyRetention:
     async def _needed_until_ms(self, registration_id: str, key_id: str) -> int:
         """Return until when the key is needed, or 0 if nothing uses it.
 
-        The deadline of a requested invoice moves if its event is postponed. Up to version 10 of the business
-        rules, the registration created by a ticket transfer could get later documents under the same key, so
-        those registrations are checked too.
+        The deadline of a requested invoice moves if its event is postponed. The registration that a ticket
+        transfer created may have later documents under the same key, so those registrations are checked too.
         """
         registration = await self._ports.queries.registration(registration_id)
         if registration is None:

@@ -40,7 +40,7 @@ class _Money:
     late_minor: int = 0
     """The part of `refundable_minor` that arrived after the ticket was cancelled.
 
-    Only data written by version 10 or earlier of the business rules has it.
+    Only an account that was derived from history has it.
     """
 
     def add(self, pot: Pot, amount_minor: int) -> None:

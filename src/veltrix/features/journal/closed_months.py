@@ -37,21 +37,21 @@ class Closing(msgspec.Struct, frozen=True):
     closed_ms: int = 0
     """The time of closing. Only payment provider transactions that were recorded by then are included.
 
-    It is 0 for months closed by release 0.8.0, whose exports keep that release's format.
+    If it is 0, the month's exports keep the first layout.
     """
     statements: dict[str, bool] = {}
-    """For each payment provider account, whether its statement was complete. Empty in release 0.8.0."""
+    """For each payment provider account, whether its statement was complete. May be empty."""
     is_itemized: bool = False
     """Whether the export lists each cause of a difference between the provider's balance and the journal.
 
-    It is false for months closed by release 0.9.0 or earlier, so it also selects those releases' rules.
+    If false, the month's figures are also computed as they were at its closing.
     """
     names_paid_invoices: bool = False
-    """Whether a payment lists only the separate invoices that it paid. False up to release 1.1.0."""
+    """Whether a payment lists only the separate invoices that it paid."""
     cancelled_events: dict[str, frozenset[str]] = {}
     """The listed events that were cancelled by the month's end, each with the keys of its donations.
 
-    Their other prices count as owed. It is empty up to release 1.2.0.
+    Their other prices count as owed.
     """
 
 
@@ -92,7 +92,7 @@ class ClosedMonths:
     def awaits_statement(self, month: str, account_id: str) -> bool:
         """Return whether the month was closed without the account's statement and can still receive it.
 
-        It cannot if release 0.9.0 has already counted the statement in a later month.
+        It cannot if the statement has already been counted in a later month.
         """
         return self.closings[month].statements.get(account_id) is False and not any(
             later.month > month and later.statements.get(account_id) and not later.is_itemized

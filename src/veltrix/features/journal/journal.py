@@ -3,8 +3,7 @@
 The journal follows the ledger: it converts facts into rows, and stores them in the same transaction as its
 cursor.
 
-Writing the rows in the ledger's own transaction would slow the deciding process, and an older release would
-not write them during an update.
+Writing the rows in the ledger's own transaction would slow the deciding process.
 """
 
 from __future__ import annotations

@@ -35,7 +35,7 @@ class ProviderRow(msgspec.Struct, frozen=True):
 
     @property
     def account_id(self) -> str:
-        """The provider account's id, or the provider's name for rows of release 0.9.0."""
+        """The provider account's id, or the provider's name for a row without one."""
         return self.account or self.provider
 
     @property

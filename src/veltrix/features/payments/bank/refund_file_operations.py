@@ -491,7 +491,7 @@ class RefundFileOperations:
         )
         if account is None or None in other_accounts or find_obstacle(event, account, address):
             return True
-        # Earlier releases sometimes took the organizer's own account from a statement as the payer's.
+        # A stored entry may have the organizer's own account, taken from a statement as the payer's.
         is_from_statement = not entries[0].account.entered
         if is_from_statement and account.iban in await self._accounts.organizer_accounts.ibans(event):
             return True

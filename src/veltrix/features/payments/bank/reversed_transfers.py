@@ -27,8 +27,7 @@ class ReversedTransfers:
     async def reopen(self, event: Event, line: PaymentLine, amount_minor: int, command: str) -> None:
         """Store the reversed part (`amount_minor`) of the payment in `line` as an unmatched payment.
 
-        `command` is the id of the reversal. The sender is unknown if release 0.7.0 or older recorded the
-        payment.
+        `command` is the id of the reversal. The sender is unknown if the bank transfer is not stored.
         """
         payment = line.payment
         now_ms = self._clock.now_ms()

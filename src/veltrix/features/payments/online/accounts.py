@@ -402,7 +402,7 @@ class ProviderAccounts:
     ) -> None:
         """Take omitted secrets from the `previous` account where they are valid, and set up the webhook."""
         previous_secret = previous.notice_secret if previous.is_same_account(account) else ""
-        # Releases up to 1.0.0 copied the signing secret from one account to the next, so a secret that a
+        # A stored signing secret may have been copied from one account to the next, so a secret that a
         # replaced account also has may be wrong for this one.
         is_shared = any(other.notice_secret == previous_secret for other in account.replaced)
         trusted_secret = "" if is_shared else previous_secret

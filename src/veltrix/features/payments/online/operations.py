@@ -590,7 +590,7 @@ class OnlinePaymentOperations:
     async def _payment_in_url(self, request: HttpRequest, body: bytes) -> str | None:
         """Return the payment id in an unsigned webhook's URL, if the body has the provider's id for it.
 
-        This saves a request to the provider. Checkouts from release 0.8.0 have no payment id in their URL.
+        This saves a request to the provider. The URL of a stored checkout may lack the payment id.
         """
         match = PAYMENT_ID.search(request.scope["query_string"])
         if match is None:

@@ -27,8 +27,7 @@ async def payer_of(
 async def payer_in_record(queries: Queries, vault: Vault, payment: PaymentRecord) -> Person | None:
     """Return the person who began the checkout, or None if they were erased or paid at the door.
 
-    This is the fallback for ticket transfers in release 0.7.0 or older, which did not record the previous
-    holder.
+    This is the fallback for ticket transfers that did not record the previous holder.
     """
     registration = await queries.registration(payment.registration)
     if payment.at_door or registration is None:

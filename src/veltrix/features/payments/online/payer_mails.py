@@ -1,8 +1,8 @@
 """Mails a ticket's previous holder about the refund of their online payment.
 
 Normally, the registration identifies the payer, and recording the refund triggers the mail. This module
-covers tickets transferred under the business rules of release 0.7.0 or older, which did not record the
-previous holder. It takes the address from the payment's record instead.
+covers tickets whose transfer did not record the previous holder. It takes the address from the payment's
+record instead.
 """
 
 from __future__ import annotations

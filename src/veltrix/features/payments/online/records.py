@@ -63,7 +63,7 @@ class Stage(StrEnum):
 
 
 class PaymentMode(StrEnum):
-    """Whether real money was paid. Earlier releases did not store that, so it can be `unknown`."""
+    """Whether real money was paid. It is `unknown` if the payment's record does not say."""
 
     LIVE = "live"
     TEST = "test"
@@ -219,7 +219,7 @@ class PaymentRecord(msgspec.Struct):
     has_unpaid_tickets: bool = False
     """Whether a lost dispute left valid tickets, or past days of a cancelled course, unpaid."""
     account: str = ""
-    """The id of the organizer's account at the provider; empty in records of 0.9.0 and earlier."""
+    """The id of the organizer's account at the provider, or empty if it was not stored."""
     needs_reversal: bool = False
     """Whether this is a test payment that may still be in the books as real money."""
 
@@ -313,7 +313,7 @@ class PaymentRecord(msgspec.Struct):
 
     @property
     def dispute_status(self) -> DisputeStatus | None:
-        """The dispute's status. It is inferred for records of release 0.8.0 until their next poll."""
+        """The dispute's status. A record that lacks it has an inferred status until its next poll."""
         if self.reported_status or not self.disputed:
             return self.reported_status
         # The dispute has changed since it was opened and no money is withdrawn, so the money came back.
@@ -386,7 +386,7 @@ class PaymentRecord(msgspec.Struct):
     def _update_dispute(self, payment: ProviderPayment) -> None:
         previous_status = self.reported_status
         status = payment.dispute_status
-        # Only older releases stored a dispute without its status.
+        # A dispute that was stored without its status predates the recording of chargebacks.
         self.is_old_dispute |= self.disputed and previous_status is None
         self.disputed = payment.disputed
         if status is DisputeStatus.UNKNOWN:

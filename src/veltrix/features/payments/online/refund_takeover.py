@@ -120,7 +120,7 @@ class RefundTakeover:
     async def has_unrecorded_failure(self, draft: Draft, shares: Shares) -> bool:
         """Whether the log shows that a refund failed although the record still lists it as accepted.
 
-        Under release 0.7.0's rules, the money is then simply owed again, and would be sent a second time.
+        If the account does not list the failure either, the money is owed again, and would be sent twice.
         """
         for refund in draft.value.refunds:
             if refund.state in ACCEPTED_REFUND_STATES:

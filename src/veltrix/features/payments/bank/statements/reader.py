@@ -83,7 +83,7 @@ class StatementPayment(msgspec.Struct, kw_only=True):
     key: str
     """The hash that identifies the payment. Identical rows of one file get different keys."""
     old_keys: list[str]
-    """The keys that releases before 0.2 computed for the row."""
+    """The hashes of the whole row, under which it may have been imported."""
     day: str
     """The booking date in ISO 8601, or empty."""
     text: str

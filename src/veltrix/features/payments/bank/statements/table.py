@@ -148,10 +148,9 @@ class _RowParser:
         self._has_signed_amounts = any((amount := self._amount(row)) and amount.value < 0 for row in rows)
         self._recognized_columns = {index for columns in indexes.values() for index in columns}
         self._text_and_balance_columns = {*indexes[StatementField.TEXT], *indexes[StatementField.BALANCE]}
-        # Earlier releases identified a row by a key built from these columns. Computing that key too reveals
-        # the payments that those releases have already imported.
+        # A stored payment may be identified by a key from these columns; see `_old_keys`.
         self._old_key_columns = [
-            index for index, cell in enumerate(table.heading) if not _is_legacy_balance_heading(cell)
+            index for index, cell in enumerate(table.heading) if not _is_left_out_of_old_key(cell)
         ]
         self._old_key_counts: Counter[str] = Counter()
 
@@ -314,7 +313,7 @@ def _first_nonblank(row: Row, columns: Iterable[int]) -> str:
     return next((cell for index in columns if (cell := _cell(row, index))), "")
 
 
-_LEGACY_BALANCE_HEADINGS: Final = frozenset(
+_OLD_KEY_BALANCE_HEADINGS: Final = frozenset(
     {"saldo", "kontostand", "balance", "saldonachbuchung", "runningbalance"}
 )
 _PENDING_BY_BOOKED_STATUS: Final = {
@@ -324,13 +323,13 @@ _PENDING_BY_BOOKED_STATUS: Final = {
 }
 
 
-def _is_legacy_balance_heading(heading: str) -> bool:
-    """Whether releases before 0.2 treated a column with this heading as the balance."""
-    return "".join(filter(str.isalnum, heading.casefold())) in _LEGACY_BALANCE_HEADINGS
+def _is_left_out_of_old_key(heading: str) -> bool:
+    """Whether a column with this heading counts as the balance in a row's old key."""
+    return "".join(filter(str.isalnum, heading.casefold())) in _OLD_KEY_BALANCE_HEADINGS
 
 
 def _old_keys(row: Row, key_columns: list[int], seen: Counter[str]) -> Iterator[str]:
-    """Yield the keys under which releases before 0.2 may have imported the row.
+    """Yield the hashes of the whole row, under which it may have been imported.
 
     They hashed all cells except the balance, so a row had another key while its status was still pending.
     `seen` numbers identical rows.

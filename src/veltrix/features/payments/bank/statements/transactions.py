@@ -30,7 +30,7 @@ class BankTransaction:
     unrecognized: str = ""
     """The part of `other_text` that is in unknown columns."""
     old_keys: tuple[str, ...] = ()
-    """The hashes by which releases before 0.2 identified the row."""
+    """The hashes of the whole row, under which it may have been imported."""
     is_own_account: bool = False
     """Whether `account` belongs to the organizer rather than the payer."""
     unreadable_day: str = ""

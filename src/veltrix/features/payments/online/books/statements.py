@@ -188,7 +188,7 @@ class ProviderStatements:
     async def _poll_suspected_tests(self, organizer: str) -> None:
         """Schedule a poll of the old payments that may be tests.
 
-        Earlier releases did not store whether a payment was real. The poll finds out, and reverses a test.
+        A record may not say whether the payment was real. The poll finds out, and reverses a test.
         """
         account = await self._accounts.current_account(organizer)
         now_ms = self._clock.now_ms()

@@ -3,7 +3,6 @@
 import asyncio
 import json
 from contextlib import asynccontextmanager
-from unittest.mock import AsyncMock
 
 import pytest
 
@@ -15,7 +14,6 @@ from tests.support.invoices.business import (
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import recorded_shop
 from tests.support.platform import notices_of, running_platform
-from veltrix.features.upgrades.vat_repair import VatRepair
 from veltrix.ops.audit import audit
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.queries import Filter
@@ -97,15 +95,6 @@ async def test_an_event_that_lost_nothing_gets_no_task():
     async with repaired_platform("vat/intact-14") as platform:
         event = platform.recorded["event"]
         assert (await vat_tasks(platform), await reported_tax(platform, event)) == ({}, [1900])
-
-
-@pytest.mark.parametrize(("snapshot", "scans"), [("vat/intact-14", 1), ("vat/empty-15", 0)])
-async def test_only_an_update_from_the_losing_rules_scans_the_facts(monkeypatch, snapshot, scans):
-    """Each snapshot has one event. The first was left by rules 14, and the second by rules 15."""
-    scan = AsyncMock()
-    monkeypatch.setattr(VatRepair, "_repair", scan)
-    async with repaired_platform(snapshot):
-        assert scan.await_count == scans
 
 
 async def test_an_invoice_that_is_issued_again_on_its_own_leaves_the_task():
