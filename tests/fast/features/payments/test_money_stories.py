@@ -111,7 +111,7 @@ def test_pass_visit_returned_by_a_rebooking_is_detected():
     Breaking this takes two bugs: a ticket transfer forgets the visit, and the pass does not follow the
     rebooking. The first bug alone breaks no law.
     """
-    transfer_bug = Patch("veltrix.domain.rules.transfers", "context.has(Fix.TRANSFER_KEEPS_VISIT)", "False")
+    transfer_bug = Patch("veltrix.domain.rules.transfers", "visit=registration.visit,", "visit=UNSET,")
     rebooking_bug = Patch("veltrix.features.series.passes.visits", "ticket.account.rebooked.to if", "None if")
     mutant = MoneyMutant("a rebooking returns the visit", Law.VISITS, seed=65, patch=rebooking_bug)
     with planted(transfer_bug):

@@ -155,7 +155,7 @@ async def test_a_dispute_cancels_the_refund_that_waits_at_mollie():
         shop.double.top_up()
         await shop.settle()
         assert [shop.double.payments[buyer.page].refunded for buyer in (ada, bo)] == [0, 20]
-        assert "isn’t refunded a second time" in await order_page_text(shop, ada)
+        assert await shop.balance(ada) == ("cancelled", 0)
 
 
 @in_simulated_time
