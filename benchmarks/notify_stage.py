@@ -14,11 +14,12 @@ from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import OutreachFile, SqliteLedger, SqliteNotices, SqliteVault
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.adapters.webhook import WebhookPoster
-from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, OpenEvent, Register
+from veltrix.domain.commands import Actor, AdoptRules, Command, CreateEvent, Envelope, OpenEvent, Register
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventSpec, PoolSpec, Text, TicketType
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.state import PartitionState
 from veltrix.features.messaging.webhook_endpoints import new_secret
 from veltrix.formats.encoding.encryption import KeyedHashes, Person, encrypt_person, encrypt_secret
@@ -147,8 +148,9 @@ async def _register_people(ledger: SqliteLedger, vault: SqliteVault, people: int
         await ledger.commit(outcome.changes)
         facts.extend(outcome.changes.facts)
 
+    await decide([(command_id(["adopt"]), AdoptRules(NEWEST_RULES))], Actor.SYSTEM)
     await decide([(command_id(["create"]), CreateEvent(spec(people), "key_hash"))], Actor.ORGANIZER)
-    event = facts[0].fact.event
+    event = facts[-1].fact.event
     await decide([(command_id(["open"]), OpenEvent())], Actor.ORGANIZER)
     keys = await vault.reserve(people)
     for start in range(0, people, _BATCH):

@@ -22,6 +22,7 @@ from veltrix.app.http_processes.parent import OpenCommands
 from veltrix.app.notice_process.child import HeldRequestCount
 from veltrix.domain import limits
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.ports.errors import OutcomeUnknown
 from veltrix.ports.feed import FactBatch, Reply
@@ -160,7 +161,7 @@ def make_replies(facts: list[NumberedFact]) -> list[Reply]:
                 offset=fact.offset,
                 outcome=Outcome.ACCEPTED,
                 log_time_ms=7,
-                rules_version=7,
+                rules_version=NEWEST_RULES,
                 command=fact.command,
             ),
             fact,
@@ -175,7 +176,7 @@ def make_replies(facts: list[NumberedFact]) -> list[Reply]:
                 offset=99,
                 outcome=Outcome.DUPLICATE,
                 log_time_ms=7,
-                rules_version=7,
+                rules_version=NEWEST_RULES,
                 command="cmd",
             ),
             own=None,

@@ -8,6 +8,7 @@ The command is requested ("asked"), appended to the log, decided and published. 
 from __future__ import annotations
 
 from veltrix.cli.trace_path import CommandTrace, NoticeTrace, Step, with_elapsed_times
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.ports.notification.notices import AttemptRow
 
@@ -21,7 +22,7 @@ def make_trace(
         offset=7,
         outcome=Outcome.ACCEPTED,
         log_time_ms=100,
-        rules_version=1,
+        rules_version=NEWEST_RULES,
         command="cmd",
         kind="register",
         first_seq=3,

@@ -14,7 +14,7 @@ from typing import Any
 from tests.support.conformance.adapters import LedgerAdapter
 from tests.support.domain.partition import NOW_MS, ORGANIZER, dummy_payload, event_spec
 from veltrix.domain import limits
-from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, OpenEvent, Register
+from veltrix.domain.commands import Actor, AdoptRules, Command, CreateEvent, Envelope, OpenEvent, Register
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.orders.registration import Registration
@@ -112,10 +112,16 @@ class PartitionOwner:
         return registration
 
 
-async def new_partition_owner(ledger: LedgerAdapter, partition: int = 0, **overrides: Any) -> PartitionOwner:
-    """Return a `PartitionOwner` that has taken over its partition."""
+async def new_partition_owner(
+    ledger: LedgerAdapter, partition: int = 0, *, rules: int = limits.NEWEST_RULES, **overrides: Any
+) -> PartitionOwner:
+    """Return a `PartitionOwner` that has taken over its partition.
+
+    A new partition begins as in production: offset 0 adopts `rules`, as fact 1.
+    """
     owner = PartitionOwner(ledger, partition, **overrides)
-    await owner.take_over()
+    if (await owner.take_over()).next_offset == 0:
+        await owner.decide(owner.envelope(AdoptRules(rules), actor=Actor.SYSTEM))
     return owner
 
 
@@ -156,8 +162,8 @@ def in_batches(log: Iterable[tuple[Envelope, int]], sizes: Iterable[int]) -> lis
     return batches
 
 
-async def due_work(ledger, partition: int, before_ms: int, limit: int, **filters: bool):
+async def due_work(ledger, partition: int, before_ms: int, limit: int):
     """Return a partition's due work, and check that `due_partitions` names the partition if there is any."""
-    items = await ledger.due(partition, before_ms, limit, **filters)
+    items = await ledger.due(partition, before_ms, limit)
     assert not items or partition in await ledger.due_partitions(before_ms)
     return items

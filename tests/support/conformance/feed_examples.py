@@ -11,6 +11,7 @@ from typing import Any
 
 from tests.support.clock import within
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.ports.feed import FactBatch, Reply
 
@@ -30,7 +31,9 @@ def fact(seq: int) -> NumberedFact:
 def reply(offset: int) -> Reply:
     """Return a reply that accepts the command at `offset`."""
     return Reply(
-        Decision(partition=0, offset=offset, outcome=Outcome.ACCEPTED, log_time_ms=0, rules_version=1),
+        Decision(
+            partition=0, offset=offset, outcome=Outcome.ACCEPTED, log_time_ms=0, rules_version=NEWEST_RULES
+        ),
         own=None,
     )
 

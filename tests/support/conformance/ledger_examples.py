@@ -12,5 +12,10 @@ def decision(owner: PartitionOwner, ahead: int = 0, **fields: Any) -> Decision:
     """Return an accepted decision at the partition's next offset plus `ahead`."""
     offset = owner.state.next_offset + ahead
     return Decision(
-        owner.partition, offset, Outcome.ACCEPTED, owner.state.log_time_ms, rules_version=1, **fields
+        owner.partition,
+        offset,
+        Outcome.ACCEPTED,
+        owner.state.log_time_ms,
+        owner.state.rules_version,
+        **fields,
     )

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.support.conformance.adapters import LedgerAdapter
-from tests.support.conformance.batches import PartitionOwner, new_partition_owner
+from tests.support.conformance.batches import PartitionOwner
 from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type
-from tests.support.rules_versions import VERSION_4
 from veltrix.domain.commands import (
-    AdoptRules,
     ChosenAddOn,
     Envelope,
     Guest,
@@ -38,13 +35,6 @@ def conference(**changes: Any) -> EventSpec:
         "waitlist": Waitlist(10),
     }
     return event_spec(**settings | changes)
-
-
-async def ticketing_gateway(ledger: LedgerAdapter) -> PartitionOwner:
-    """Return the owner of a partition whose rules version supports add-ons."""
-    owner = await new_partition_owner(ledger)
-    await owner.decide(owner.envelope(AdoptRules(VERSION_4)))
-    return owner
 
 
 def register_command(

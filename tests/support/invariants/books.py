@@ -10,11 +10,10 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from tests.support.domain.partition import event_spec, make_ticket_type, partition_with_rules
-from tests.support.rules_versions import MONEY_SOURCES
+from tests.support.domain.partition import Partition, event_spec, make_ticket_type
 from veltrix.domain import commands
 from veltrix.domain.events.event import BankTransfer, PaymentTerms
-from veltrix.domain.facts import Fact, FactKind, NumberedFact
+from veltrix.domain.facts import Fact, NumberedFact
 from veltrix.domain.orders.registration import MoneySource, Registration
 from veltrix.lab.invariants.money import check_money
 
@@ -22,12 +21,9 @@ from veltrix.lab.invariants.money import check_money
 class FactRecorder:
     """The facts and recorded payments of an event whose ticket costs 100 minor units by bank transfer."""
 
-    def __init__(self, rules: int = MONEY_SOURCES, **settings: Any) -> None:
-        self.partition = partition_with_rules(rules)
-        adopted = Fact(FactKind.RULES_ADOPTED, "", "", rules_version=rules)
-        self.facts = [
-            NumberedFact(partition=0, seq=0, offset=-1, command="", log_time_ms=0, trace="", fact=adopted)
-        ]
+    def __init__(self, **settings: Any) -> None:
+        self.partition = Partition()
+        self.facts: list[NumberedFact] = []
         # The amount of each payment, keyed by the log offset of its command.
         self.recorded: dict[int, int] = {}
         terms = PaymentTerms(transfer=BankTransfer("Conference", "DE02", days=14))
@@ -52,7 +48,7 @@ class FactRecorder:
                 trace="",
                 fact=fact,
             )
-            for seq, fact in enumerate(judgement.facts, len(self.facts))
+            for seq, fact in enumerate(judgement.facts, len(self.facts) + 1)
         ]
         return judgement.facts[-1]
 

@@ -56,7 +56,7 @@ MUTANTS = (
         "no ticket counts as used",
         Law.USED,
         2003,
-        Patch("veltrix.domain.money.returns", "for ticket in used}", "for ticket in ()}"),
+        Patch("veltrix.domain.money.returns", "if ticket.checked_in_ms is not None]", "if False]"),
     ),
     MoneyMutant(
         "a donation is refunded like a ticket",
@@ -80,8 +80,8 @@ MUTANTS = (
         48,
         Patch(
             "veltrix.domain.statement",
-            "ticket, now_ms, by, rules)",
-            "ticket, 2 * now_ms, by, rules)",
+            "ticket, now_ms, by)",
+            "ticket, 2 * now_ms, by)",
         ),
     ),
     MoneyMutant(
@@ -209,7 +209,7 @@ MUTANTS = (
         373,
         Patch(
             "veltrix.domain.money.fees",
-            "if difference_minor <= 0 or is_exempt or not is_confirmed_ticket(before, old_ticket):",
+            "if difference_minor <= 0 or old_ticket.donation or not is_confirmed_ticket(before, old_ticket):",
             "if True:",
         ),
     ),
@@ -229,8 +229,10 @@ MUTANTS = (
         145,
         Patch(
             "veltrix.domain.rules.refunds",
-            "if is_event_cancelled and not context.has(Fix.EXACT_PARTIAL_REFUND):",
-            "if is_event_cancelled:",
+            "    tickets_before = after.items\n    paid_before",
+            "    if is_event_cancelled:\n"
+            "        body = replace(body, percent=UNSET)\n"
+            "    tickets_before = after.items\n    paid_before",
         ),
     ),
     MoneyMutant(
@@ -239,8 +241,8 @@ MUTANTS = (
         145,
         Patch(
             "veltrix.domain.rules.refunds",
-            "is_exact, paid_by_ticket = context.has(Fix.EXACT_PARTIAL_REFUND),",
-            "is_exact, paid_by_ticket = False,",
+            "{number: paid_by_ticket[number] for",
+            "{number: min(paid_by_ticket[number], max_fees[number]) for",
         ),
     ),
     MoneyMutant(

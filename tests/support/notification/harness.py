@@ -23,11 +23,21 @@ from veltrix.adapters.memory import (
     MemoryNotificationSettings,
     MemoryVault,
 )
-from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, OpenEvent, Register, Transfer
+from veltrix.domain.commands import (
+    Actor,
+    AdoptRules,
+    Command,
+    CreateEvent,
+    Envelope,
+    OpenEvent,
+    Register,
+    Transfer,
+)
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventSpec, Holds, PoolSpec, Text, TicketType, Waitlist
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.budget import UNLIMITED
 from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.domain.state import PartitionState
@@ -35,7 +45,7 @@ from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import Attendee, KeyedHashes, Person, encrypt_person
 from veltrix.formats.encoding.wire import encode_command
 from veltrix.ports.feed import FactBatch
-from veltrix.ports.ledger import Term
+from veltrix.ports.ledger import NO_RULES_ADOPTED, Term
 from veltrix.ports.log import LogIdentity, LogRecord
 from veltrix.ports.notification.channel import Attempt, Mail, MailTransport, WebhookPost
 from veltrix.ports.notification.notices import Notice, Notices, NoticeStatus
@@ -164,13 +174,14 @@ class NotificationHarness:
     ledger: MemoryLedger = field(default_factory=MemoryLedger)
     vault: MemoryVault = field(default_factory=MemoryVault)
     feed: MemoryFeed = field(default_factory=MemoryFeed)
-    state: PartitionState = field(default_factory=lambda: PartitionState(0))
+    state: PartitionState = field(default_factory=lambda: PartitionState(0, rules_version=NO_RULES_ADOPTED))
     facts: list[NumberedFact] = field(default_factory=list)
     numbers: Any = field(default_factory=lambda: itertools.count(1))
 
     async def begin(self) -> NotificationHarness:
-        """Take ownership of the partition, and return self."""
+        """Take ownership of the partition, adopt the newest rules as fact 1, and return self."""
         await self.ledger.take_over(0, TERM, "stage", LogIdentity("topic", partitions=1, generation=0))
+        await self.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
         return self
 
     async def now_ms(self) -> int:

@@ -17,6 +17,7 @@ from typing import Any
 from tests.support.clock import within
 from tests.support.domain.partition import Partition
 from tests.support.manual_clock import ManualClock
+from tests.support.processing.replaying import started_partition
 from tests.support.storage import serializing
 from veltrix.adapters.memory import (
     MemoryCluster,
@@ -29,11 +30,12 @@ from veltrix.adapters.memory import (
 )
 from veltrix.domain.commands import Envelope
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.formats.encoding.wire import encode_command
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ports.errors import PortError
 from veltrix.ports.feed import Reply
-from veltrix.ports.ledger import Changes, Term
+from veltrix.ports.ledger import NO_RULES_ADOPTED, Changes, Term
 from veltrix.ports.log import Record
 from veltrix.services.processing.processor import Processor
 from veltrix.services.processing.relay import Relay
@@ -166,12 +168,15 @@ class FlakyFeed(MemoryFeed):
 
 @dataclass
 class ProcessingHarness:
-    """The dependencies of the processing service, and a partition for building test commands."""
+    """The dependencies of the processing service, and a partition for building test commands.
+
+    The first of those commands adopts the newest rules.
+    """
 
     partitions: int = 1
     clock: ManualClock = field(default_factory=ManualClock)
     metrics: RecordingMetrics = field(default_factory=RecordingMetrics)
-    partition: Partition = field(default_factory=Partition)
+    partition: Partition = field(default_factory=started_partition)
     cluster: MemoryCluster = field(default_factory=MemoryCluster)
 
     def __post_init__(self) -> None:
@@ -185,7 +190,7 @@ class ProcessingHarness:
         self.replies.listen(self.received_replies.extend)
 
     def service(self, coordinator: MemoryCoordinator | None = None, **changes: Any) -> ProcessingService:
-        """Build a processing service that does not upgrade the partitions' rules version."""
+        """Build a service whose ticker appends no adoption, which would shift the test's offsets."""
         parts: dict[str, Any] = {
             "log": self.log,
             "ledger": self.ledger,
@@ -195,7 +200,7 @@ class ProcessingHarness:
             "coordinator": coordinator or self.coordinator,
             "clock": self.clock,
             "metrics": self.metrics,
-            "rules_version": 1,
+            "rules_version": NO_RULES_ADOPTED,
             **changes,
         }
         return ProcessingService(**parts)
@@ -210,8 +215,8 @@ class ProcessingHarness:
         """Build a relay under a grant, not yet running."""
         return Relay(0, grant, self.ledger, self.feed, self.vault, self.clock, self.metrics)
 
-    def ticker(self, rules_version: int = 1) -> Ticker:
-        """Build an unstarted ticker that upgrades partitions to at most `rules_version`."""
+    def ticker(self, rules_version: int = NEWEST_RULES) -> Ticker:
+        """Build an unstarted ticker that is pinned to `rules_version`."""
         return Ticker(
             self.log,
             self.ledger,

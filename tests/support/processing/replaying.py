@@ -14,7 +14,7 @@ from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, Op
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.state import PartitionState
 from veltrix.formats.encoding.wire import encode_command
-from veltrix.ports.ledger import Term
+from veltrix.ports.ledger import NO_RULES_ADOPTED, Term
 from veltrix.ports.log import LogIdentity, LogRecord
 from veltrix.services.processing.batch import (
     Continuation,
@@ -31,6 +31,13 @@ TERM = Term(epoch=1, revision=1)
 Rows = list[tuple[str, tuple[object, ...]]]
 
 
+def started_partition() -> Partition:
+    """Return a partition whose log begins as in production: offset 0 adopts the newest rules, as fact 1."""
+    partition = Partition(PartitionState(0, rules_version=NO_RULES_ADOPTED))
+    partition.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+    return partition
+
+
 def record(offset: int, value: bytes | Envelope, append_ms: int = NOW_MS, reply_to: str = "") -> LogRecord:
     raw = value if isinstance(value, bytes) else encode_command(value)
     return LogRecord(offset, append_ms, raw, reply_to=reply_to)
@@ -43,12 +50,9 @@ def records_of(values: Iterable[tuple[bytes | Envelope, int]]) -> list[LogRecord
 
 def random_log(random: Random, length: int) -> list[LogRecord]:
     """Generate random commands, mixed with invalid and duplicate records."""
-    partition = Partition()
-    values: list[tuple[bytes | Envelope, int]] = []
+    partition = started_partition()
+    values: list[tuple[bytes | Envelope, int]] = [*partition.log]
     generator = CommandGenerator(partition, [])
-    if random.random() < 0.5:
-        partition.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
-        values.append(partition.log[-1])
     for slug in ("first", "second"):
         created = partition.judge(
             partition.envelope(CreateEvent(any_spec(random, slug, partition.state.rules_version), "key_hash"))
@@ -109,7 +113,7 @@ class Replay:
         """
         self.ledger = MemoryLedger()
         self.quarantined = quarantined or {}
-        self.state = PartitionState(partition)
+        self.state = PartitionState(partition, rules_version=NO_RULES_ADOPTED)
         self.continuations: list[Continuation] = []
         self.events_cached = limits.EVENTS_CACHED
         self.log = LOG

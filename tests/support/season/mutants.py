@@ -89,8 +89,8 @@ MUTANTS = (
         COURSE,
         Patch(
             "veltrix.services.processing.ticker",
-            "reminders=rules_version >= Since.REMINDERS",
-            "reminders=False",
+            "else due_items\n",
+            "else [due for due in due_items if not due.remind]\n",
         ),
     ),
 )

@@ -55,12 +55,13 @@ async def assert_delivered(harness, receiver, flaky, fact_count):
     """Assert one accepted webhook per fact, and no more duplicates than attempts with an unknown outcome."""
     deliveries = await harness.until_finished(fact_count)
     assert [delivery.status for delivery in deliveries] == [NoticeStatus.ACCEPTED] * fact_count
+    seqs = range(2, fact_count + 2)  # fact 1 adopts the rules, and has no webhook
     assert [(delivery.notice.partition, delivery.notice.seq) for delivery in deliveries] == [
-        (0, n + 1) for n in range(fact_count)
+        (0, seq) for seq in seqs
     ]
     assert receiver.invalid_signatures == 0
     assert set(flaky.processed) == {delivery.notice.id for delivery in deliveries}
     duplicates = sum(count - 1 for count in flaky.processed.values())
     assert duplicates <= await harness.count_unknown()
     received = {fact["id"]: fact["type"] for fact in receiver.facts()}
-    assert sorted(received) == [f"0-{n + 1}" for n in range(fact_count)]
+    assert sorted(received) == [f"0-{seq}" for seq in seqs]

@@ -29,6 +29,7 @@ from veltrix.lab.simulator.loop import SimulatedLoop
 from veltrix.lab.simulator.network import CALL_TIMEOUT_S, Network, Server
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 from veltrix.ports.event_query import EventQuery
+from veltrix.ports.history import Seal, StoredDecision
 from veltrix.ports.ledger import Changes, DueItem, LoadedState, PartitionHead, Term
 from veltrix.ports.log import Appended, LogIdentity, LogRecord, Record
 from veltrix.ports.notification.notices import ClaimedNotice, ConcurrencyLimits
@@ -153,7 +154,7 @@ class SimLog:
 
 
 class SimLedger:
-    """The ports `Ledger` and `Queries`, as one process sees the ledger."""
+    """The ports `Ledger`, `Queries` and `SealableHistory`, as one process sees the ledger."""
 
     def __init__(self, engines: Engines) -> None:
         self._network = engines.network
@@ -190,6 +191,18 @@ class SimLedger:
     async def head(self, partition: int) -> PartitionHead | None:
         """Return a partition's position."""
         return await self._read(lambda ledger: ledger.head(partition))
+
+    async def decisions(self, partition: int, from_offset: int, limit: int) -> list[StoredDecision]:
+        """Return decisions with their facts."""
+        return await self._read(lambda ledger: ledger.decisions(partition, from_offset, limit))
+
+    async def seals(self) -> dict[int, Seal]:
+        """Return the seal of each partition that has one."""
+        return await self._read(lambda ledger: ledger.seals())
+
+    async def store_seal(self, seal: Seal) -> None:
+        """Store a partition's seal."""
+        await self._write_idempotent(lambda: self._ledger.store_seal(seal))
 
     async def heads(self) -> list[PartitionHead]:
         """Return the positions of all partitions."""

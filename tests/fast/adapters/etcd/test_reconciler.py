@@ -13,6 +13,8 @@ from collections.abc import Callable, Sequence
 from types import SimpleNamespace
 from typing import Any, cast
 
+import pytest
+
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.platform import until
 from veltrix.adapters.etcd import rpc_pb2 as rpc
@@ -21,7 +23,7 @@ from veltrix.adapters.etcd.membership import Membership
 from veltrix.adapters.etcd.names import KeyNames
 from veltrix.adapters.etcd.reconciler import Claim, Reconciler
 from veltrix.adapters.etcd.transport import LeaseGone
-from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
 
 LAST_SEEN_REVISION = 44
 """The revision that the reconciler saw before etcd lost its data and began again at 1."""
@@ -142,16 +144,16 @@ async def test_planned_keys_are_not_written_after_lease_expires():
         reconciler.join_thread()
 
 
-async def test_known_rules_version_is_the_lowest_among_all_members():
-    """A member of an earlier release publishes no version and counts as version 2."""
+@pytest.mark.parametrize("older_value", [b'{"wants":"","rules":%d}' % BASE_RULES, b"an unknown format"])
+async def test_known_rules_version_is_the_lowest_among_all_members(older_value: bytes):
     store = FakeEtcd()
     loop = asyncio.get_running_loop()
     reconciler = Reconciler(cast("EtcdClient", store), "processing", "me", loop, lambda: None)
     members = "/veltrix/coordination/members"
     newer = Entry(f"{members}/ticker/new", b'{"wants":"","rules":%d}' % (NEWEST_RULES + 1), 2, 2, 7)
-    older = Entry(f"{members}/registration/old", b'{"wants":""}', 3, 3, 7)
+    older = Entry(f"{members}/registration/old", older_value, 3, 3, 7)
     reconciler.cache.apply_listing(Listing((newer, older), revision=3, cluster_id=1))
-    assert reconciler.rules_known() == 2
+    assert reconciler.rules_known() == BASE_RULES
     reconciler.cache.apply_listing(Listing((newer,), revision=4, cluster_id=1))
     assert reconciler.rules_known() == NEWEST_RULES
 

@@ -134,4 +134,4 @@ async def test_ordered_endpoint_receives_facts_in_order_despite_retries(sqlite_s
         await harness.endpoint(receiver.url, ordered=True)
         await publish_three_registrations(harness)
         await harness.until_finished(5)
-    assert accepted == [f"0-{n}" for n in range(1, 6)]
+    assert accepted == [f"0-{n}" for n in range(2, 7)]

@@ -349,11 +349,13 @@ async def test_batch_can_be_committed_again_after_failed_commit(
 ):
     driver = await new_partition_owner(ledger)
     changes = await driver.prepare(driver.envelope(CreateEvent(event_spec(), "key_hash")))
+    before = await ledger_rows(ledger)
     with failing_commits(ledger, code), pytest.raises(expected):
         await ledger.commit(changes)
-    assert await ledger_rows(ledger, "decisions", "events") == []
+    assert await ledger_rows(ledger) == before
     await ledger.commit(changes)
-    assert [table for table, _ in await ledger_rows(ledger, "decisions", "events")] == ["events", "decisions"]
+    tables = [table for table, _ in await ledger_rows(ledger, "decisions", "events")]
+    assert tables == ["events", "decisions", "decisions"]
 
 
 async def test_cancellation_waits_for_running_commit_to_complete(
@@ -541,7 +543,7 @@ def test_waiting_and_held_addons_are_found_by_their_indexes():
         (queries._WAITING_ADDONS, ("evt",), "seats_waiting"),
         (queries._WAITING_ADDON_PAGE, ("evt", -1, 500), "seats_waiting"),
         (load._WAITING_FOR_ADDONS, ("evt", "", 500), "seats_waiting"),
-        (sqlite_ledger._DUE, (0, 1, 1, 10, True, True), "registrations_addon_held"),
+        (sqlite_ledger._DUE, (0, 1, 1, 10), "registrations_addon_held"),
     ):
         plan = str(connection.execute(f"EXPLAIN QUERY PLAN {query}", values).fetchall())
         assert f"INDEX {index}" in plan, plan

@@ -42,7 +42,6 @@ EVENT_RULES = EventRules(
     ticket_types={"standard": ("house",), "student": ("house", "students")},
     waitlist=500,
     exclusive=True,
-    blocks_only_insufficient_pools=False,
 )
 
 
@@ -51,13 +50,22 @@ class HistoryBuilder:
 
     def __init__(self) -> None:
         self.attempts: list[Attempt] = []
+        self.rules = EVENT_RULES
 
     def add_request(
-        self, person: str, ticket_type: str, status: str, kind: Kind = Kind.REGISTER, **changes
+        self,
+        person: str,
+        ticket_type: str,
+        status: str,
+        kind: Kind = Kind.REGISTER,
+        ticket_count: int = 1,
+        **changes,
     ) -> Attempt:
         """Add a request that is answered immediately, at the next log offset."""
         offset = len(self.attempts) + 1
-        tickets = (ObservedTicket(offset, ticket_type),) if kind is Kind.REGISTER else ()
+        last_number = sum(len(attempt.ticket_types) for attempt in self.attempts)
+        numbers = range(last_number + 1, last_number + 1 + ticket_count) if kind is Kind.REGISTER else ()
+        tickets = tuple(ObservedTicket(number, ticket_type) for number in numbers)
         attempt = Attempt(
             number=offset,
             person=offset,
@@ -65,7 +73,7 @@ class HistoryBuilder:
             key=f"key {offset}",
             email=f"{person}@example.org",
             name=person,
-            ticket_types=(ticket_type,),
+            ticket_types=(ticket_type,) * ticket_count,
             sent_ns=offset * 10,
             received_ns=offset * 10 + 5,
             outcome=Outcome.ACCEPTED,
@@ -98,19 +106,19 @@ class HistoryBuilder:
             for attempt in self.attempts
             if attempt.kind is Kind.REGISTER and attempt.answer is not None
         ]
-        return History(EVENT_RULES, tuple(self.attempts), tuple(rows))
+        return History(self.rules, tuple(self.attempts), tuple(rows))
 
 
 def promotion_scenario(waiting: int) -> tuple[HistoryBuilder, dict[str, str]]:
     """Return a builder in which one cancellation promotes `waiting` people, and their final statuses."""
     builder = HistoryBuilder()
-    builder.add_request("first", "student", "confirmed")
-    builder.add_request("second", "student", "waitlisted")
-    names = [f"p{number}" for number in range(waiting - 1)]
+    builder.rules = replace(EVENT_RULES, capacities={"house": waiting, "students": 1})
+    builder.add_request("first", "standard", "confirmed", ticket_count=waiting)
+    names = [f"p{number}" for number in range(waiting)]
     for name in names:
         builder.add_request(name, "standard", "waitlisted")
-    builder.add_request("first", "student", "cancelled", Kind.CANCEL)
-    return builder, {"first": "cancelled", "second": "confirmed", **dict.fromkeys(names, "confirmed")}
+    builder.add_request("first", "standard", "cancelled", Kind.CANCEL)
+    return builder, {"first": "cancelled", **dict.fromkeys(names, "confirmed")}
 
 
 def collect(breaches: Iterator[str]) -> list[str]:
@@ -130,23 +138,22 @@ def test_promotions_spanning_several_decisions_are_not_checked():
     assert collect(differences_from_model(builder.history({**statuses, "p3": "waitlisted"}))) == []
 
 
-def test_relaxed_waitlist_blocks_only_people_who_need_a_full_pool():
+def test_strict_waitlist_blocks_only_people_who_need_a_full_pool():
     builder = HistoryBuilder()
     builder.add_request("first", "student", "confirmed")
     builder.add_request("second", "student", "waitlisted")
     builder.add_request("third", "standard", "confirmed")
-    history = builder.history({})
-    [violation] = differences_from_model(history)
-    assert "third@example.org: told seated; in order of arrival it is waitlisted" in violation
-    relaxed_rules = replace(EVENT_RULES, blocks_only_insufficient_pools=True)
-    assert list(differences_from_model(replace(history, rules=relaxed_rules))) == []
+    assert list(differences_from_model(builder.history({}))) == []
+    builder.add_request("fourth", "standard", "waitlisted")
+    [violation] = differences_from_model(builder.history({}))
+    assert "fourth@example.org: told waitlisted; in order of arrival it is seated" in violation
 
 
 def test_refused_cancellation_promotes_nobody():
     builder = HistoryBuilder()
     builder.add_request("first", "student", "confirmed")
     builder.add_request("second", "student", "waitlisted")
-    builder.add_request("third", "standard", "waitlisted")
+    builder.add_request("third", "student", "waitlisted")
     refused = Answer(partition=0, offset=4, refusal="seat_checked_in")
     builder.add_request("first", "student", "", Kind.CANCEL, answer=refused, outcome=Outcome.REFUSED)
     assert collect(differences_from_model(builder.history({}))) == []

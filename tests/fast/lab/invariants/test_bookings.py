@@ -1,11 +1,10 @@
 """Tests of `check_bookings`, which verifies that dates booked together are confirmed all or none.
 
-The check reads facts. An in-memory partition produces them under the rules version that introduced bookings,
-returning a judgement with the facts of each command.
+The check reads facts. An in-memory partition produces them, and returns a judgement with the facts of each
+command.
 """
 
-from tests.support.domain.partition import event_spec, partition_with_rules
-from tests.support.rules_versions import BOOKINGS
+from tests.support.domain.partition import Partition, event_spec
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.facts import NumberedFact
@@ -15,7 +14,7 @@ from veltrix.lab.invariants.bookings import check_bookings
 
 def test_partly_confirmed_booking_is_reported():
     """Both dates start as holds (reservations). Then one is confirmed and the other is released."""
-    partition = partition_with_rules(BOOKINGS)
+    partition = Partition()
     events = [partition.create(replace(event_spec(), slug=slug)) for slug in ("first", "second")]
     judgements = [partition.register(event, booking="bok_1") for event in events]
     first, second = [judgement.facts[0].registration for judgement in judgements]

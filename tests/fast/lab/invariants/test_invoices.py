@@ -10,16 +10,13 @@ import pytest
 
 from tests.support.domain.partition import dummy_payload
 from tests.support.invariants.books import FactRecorder
-from tests.support.rules_versions import VERSION_7
 from veltrix.domain import commands
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
-from veltrix.domain.limits import NEWEST_RULES
-from veltrix.domain.orders.registration import INVOICE_DATE_OFFSET, Invoice, InvoiceWish, Registration
+from veltrix.domain.orders.registration import Invoice, InvoiceWish, Registration
 from veltrix.domain.values import replace
 from veltrix.lab.invariants.invoices import (
     check_invoices,
     check_order_invoices,
-    check_shared_invoices,
     missing_invoices,
 )
 
@@ -28,7 +25,6 @@ from veltrix.lab.invariants.invoices import (
 def recorder() -> FactRecorder:
     """Return the facts of an invoiced order for two tickets, one of which is then cancelled."""
     recorder = FactRecorder()
-    recorder.decide(commands.AdoptRules(VERSION_7))
     registration = recorder.register("std", "std")
     recorder.decide(commands.IssueInvoice(registration.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
     recorder.decide(commands.Cancel(registration.id, registration.items[0].number))
@@ -54,21 +50,7 @@ def test_changed_invoice_number_gap_and_wrong_total_are_reported(recorder: FactR
     first, cancellation, second = recorder.facts[-1].fact.registration.invoices
     assert "an invoice changed" in violations(recorder, replace(first, title="Other"), cancellation, second)
     assert "invoice 4 follows 2" in violations(recorder, first, cancellation, replace(second, number=4))
-    assert "add up to 0; it costs 100" in violations(recorder, first, cancellation)
-
-
-def test_invoice_line_for_an_unbooked_date_is_reported(recorder: FactRecorder):
-    """Ticket numbers from `INVOICE_DATE_OFFSET` on refer to other dates of a multi-date booking.
-
-    In the message, "100 to 100" is the range of acceptable totals.
-    """
-    last = recorder.facts[-1]
-    invoice = last.fact.registration.invoices[-1]
-    lines = (*invoice.lines, replace(invoice.lines[0], ticket_numbers=(INVOICE_DATE_OFFSET + 1,)))
-    after = replace(last.fact.registration, booking="bok_1", invoices=(replace(invoice, lines=lines),))
-    assert list(check_shared_invoices([replace(last, fact=replace(last.fact, registration=after))])) == [
-        "bok_1: its invoices add up to 200, and not to 100 to 100"
-    ]
+    assert "add up to 0, and it is charged 100" in violations(recorder, first, cancellation)
 
 
 def test_new_invoice_for_a_cancelled_ticket_is_reported(recorder: FactRecorder):
@@ -90,7 +72,7 @@ def test_invoice_that_differs_from_the_orders_charges_is_reported():
 
     After a ticket transfer, they must match by the end of the run.
     """
-    recorder = FactRecorder(NEWEST_RULES)
+    recorder = FactRecorder()
     ada = recorder.register("std", "std", "std")
     recorder.decide(commands.IssueInvoice(ada.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
     first, *_ = recorder.decide(commands.Cancel(ada.id, ticket_number=1)).registration.invoices
@@ -105,7 +87,7 @@ def test_invoice_that_differs_from_the_orders_charges_is_reported():
 
 
 def test_requested_invoice_is_reported_missing_only_once_paid():
-    recorder = FactRecorder(NEWEST_RULES)
+    recorder = FactRecorder()
     invoice_request = InvoiceWish("A-", "en", dummy_payload("cmd_wish"))
     held = recorder.register("std")
     recorder.pay(held, 100)

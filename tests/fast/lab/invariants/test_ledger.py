@@ -11,10 +11,17 @@ from __future__ import annotations
 import pytest
 
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
+from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.domain.values import replace
-from veltrix.lab.invariants.ledger import LedgerMonitor, PartitionRecords, Pool, check_partition
-from veltrix.ports.ledger import PartitionHead, Term
+from veltrix.lab.invariants.ledger import (
+    LedgerMonitor,
+    PartitionRecords,
+    Pool,
+    check_partition,
+    check_rules_versions,
+)
+from veltrix.ports.ledger import NO_RULES_ADOPTED, PartitionHead, Term
 
 
 def decision(offset: int, **changes: object) -> Decision:
@@ -24,7 +31,7 @@ def decision(offset: int, **changes: object) -> Decision:
         offset=offset,
         outcome=Outcome.ACCEPTED,
         log_time_ms=1_000 + offset,
-        rules_version=1,
+        rules_version=BASE_RULES,
         command=f"cmd_{offset}",
         kind="register",
         fingerprint="f",
@@ -34,9 +41,10 @@ def decision(offset: int, **changes: object) -> Decision:
     return replace(default, **changes)  # type: ignore[arg-type]  # fields are checked by the dataclass
 
 
-def fact(seq: int) -> NumberedFact:
-    """Return the fact produced by the decision at offset `seq - 1`."""
-    body = Fact(FactKind.RULES_ADOPTED, "", "acme")
+def fact(seq: int, adopted: int | None = None) -> NumberedFact:
+    """Return the fact produced by the decision at offset `seq - 1`, which may adopt a rules version."""
+    kind = FactKind.EVENT_OPENED if adopted is None else FactKind.RULES_ADOPTED
+    body = Fact(kind, "", "acme", rules_version=adopted)
     return NumberedFact(
         partition=0,
         seq=seq,
@@ -93,10 +101,47 @@ def test_log_time_may_decrease_only_through_a_time_correction():
     assert "runs back" in violations([decision(0), duplicate], fact_count=2)
 
 
-def test_rules_version_change_without_adoption_is_reported():
-    adoption = decision(0, kind="adopt_rules")
-    assert violations([adoption, decision(1, rules_version=2)], fact_count=2).count("rules") == 0
-    assert "rules 2 after 1" in violations([decision(0), decision(1, rules_version=2)], fact_count=2)
+def rules_violations(*steps: tuple[str, int, int | None]) -> list[str]:
+    """Check decisions, each given as its kind, its rules version, and the version that it adopts."""
+    decisions = [decision(n, kind=kind, rules_version=version) for n, (kind, version, _) in enumerate(steps)]
+    facts = [fact(seq, adopted) for seq, (_, _, adopted) in enumerate(steps, 1)]
+    return list(check_rules_versions(PartitionRecords(0, decisions, facts)))
+
+
+SEALED_RULES = BASE_RULES - 1
+SEALED = [("adopt_rules", NO_RULES_ADOPTED, SEALED_RULES), ("register", SEALED_RULES, None)]
+PINNED = [("adopt_rules", BASE_RULES, BASE_RULES)]
+UPDATE = [("adopt_rules", BASE_RULES, NEWEST_RULES), ("register", NEWEST_RULES, None)]
+FIRST_ADOPTION = [("adopt_rules", NEWEST_RULES, NEWEST_RULES), ("register", NEWEST_RULES, None)]
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        pytest.param(FIRST_ADOPTION, id="new"),
+        pytest.param([*PINNED, *UPDATE], id="pinned and updated"),
+        pytest.param([*SEALED, ("register", BASE_RULES, BASE_RULES), *UPDATE], id="lifted and updated"),
+        pytest.param([*SEALED, *FIRST_ADOPTION], id="adoption after the seal"),
+        pytest.param([("", BASE_RULES, None), *FIRST_ADOPTION], id="adoption after an invalid record"),
+    ],
+)
+def test_rules_versions_that_follow_the_adoptions_pass(steps):
+    assert rules_violations(*steps) == []
+
+
+@pytest.mark.parametrize(
+    ("steps", "message"),
+    [
+        ([*PINNED, ("register", NEWEST_RULES, None)], f"by rules {NEWEST_RULES}, while {BASE_RULES} are"),
+        ([*PINNED, ("register", SEALED_RULES, None)], f"by rules {SEALED_RULES}, while {BASE_RULES} are"),
+        ([*SEALED, ("register", NEWEST_RULES, None)], f"by rules {NEWEST_RULES}, while {BASE_RULES} are"),
+        ([*PINNED, ("register", BASE_RULES, NEWEST_RULES)], "no command says so"),
+        ([*SEALED, ("register", NEWEST_RULES, NEWEST_RULES)], "no command says so"),
+    ],
+)
+def test_rules_version_change_without_adoption_is_reported(steps, message):
+    [violation] = rules_violations(*steps)
+    assert message in violation
 
 
 def test_missing_or_misnumbered_facts_are_reported():
@@ -118,7 +163,7 @@ HEAD = PartitionHead(
     owner="me",
     next_offset=10,
     log_time_ms=1_000,
-    rules_version=1,
+    rules_version=NEWEST_RULES,
     next_seq=5,
     relayed_seq=2,
     last_hash="hash",
@@ -139,7 +184,6 @@ def healthy_monitor() -> LedgerMonitor:
         ({"term": Term(epoch=1, revision=2)}, "the term went back from 1.3 to 1.2"),
         ({"owner": "you"}, "me and you are owners under one term"),
         ({"relayed_seq": 1}, "relayed_seq went back from 2 to 1"),
-        ({"log_time_ms": 999}, "log_time_ms went back"),
         ({"relayed_seq": 5}, "published up to 5, and 4 exist"),
         ({"next_offset": 11}, "10 decisions at offset 11: not one transaction"),
         ({"next_seq": 6}, "4 facts at sequence 6: not one transaction"),
@@ -149,9 +193,9 @@ def test_regressing_or_inconsistent_head_is_reported(changes, message):
     assert message in "\n".join(healthy_monitor().check_head(replace(HEAD, **changes), decisions=10, facts=4))
 
 
-def test_log_time_may_decrease_from_rules_version_3():
-    """That version introduced the command that corrects a wrong clock."""
-    earlier = replace(HEAD, log_time_ms=999, rules_version=3)
+def test_log_time_of_a_head_may_decrease():
+    """A command corrects a wrong clock."""
+    earlier = replace(HEAD, log_time_ms=999)
     assert list(healthy_monitor().check_head(earlier, decisions=10, facts=4)) == []
 
 

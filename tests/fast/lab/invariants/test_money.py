@@ -15,7 +15,6 @@ from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.facts import FactKind
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.values import replace
 from veltrix.lab.invariants.money import check_cancelled_events
 
@@ -62,7 +61,7 @@ def test_transferred_ticket_that_is_lost_or_kept_by_the_sender_is_reported(recor
 
 def test_transferred_ticket_of_a_private_group_must_only_change_its_attendee():
     room = SlotRow("vault", 30, 2, 6, ("std",), exclusive=True, min_people=2)
-    recorder = FactRecorder(NEWEST_RULES, programme=(ProgrammeItem("19:00", event_spec().title, slots=room),))
+    recorder = FactRecorder(programme=(ProgrammeItem("19:00", event_spec().title, slots=room),))
     request = commands.Register("anna", dummy_payload("cmd_1"), ("std",) * 2, 1, slots=("vault/1",) * 2)
     anna = recorder.decide(request).registration
     recorder.decide(commands.Transfer(anna.id, "cleo", dummy_payload("cmd_2"), anna.items[1].number))
@@ -71,7 +70,7 @@ def test_transferred_ticket_of_a_private_group_must_only_change_its_attendee():
 
 
 def test_charge_for_a_cancelled_event_is_reported_until_settled():
-    recorder = FactRecorder(NEWEST_RULES)
+    recorder = FactRecorder()
     anna = recorder.register("std")
     recorder.decide(commands.CancelEvent())
     assert list(check_cancelled_events(recorder.facts)) == [

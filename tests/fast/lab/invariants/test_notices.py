@@ -13,7 +13,6 @@ from tests.support.domain.partition import dummy_payload
 from tests.support.invariants.books import FactRecorder
 from veltrix.domain import commands
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus, Ticket
 from veltrix.lab.invariants.notices import (
     NoticeState,
@@ -86,7 +85,7 @@ def test_missing_duplicate_and_unexpected_notices_are_reported():
 
 def test_missing_notice_to_the_previous_holder_is_reported():
     """The new holder cancels a ticket that the previous one has an invoice for."""
-    recorder = FactRecorder(NEWEST_RULES)
+    recorder = FactRecorder()
     ada = recorder.register("std")
     recorder.decide(
         commands.IssueInvoice(ada.id, prefix="A", language="en", payload=dummy_payload("cmd_" + "7" * 32))

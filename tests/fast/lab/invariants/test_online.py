@@ -11,13 +11,12 @@ from msgspec import UNSET, structs
 
 from tests.support.domain.conference import conference, registration_after, submit_as_buyer
 from tests.support.domain.online_payments import FIRST_PAYMENT, open_payment, record_provider_payment
-from tests.support.domain.partition import partition_with_rules
-from tests.support.rules_versions import VERSION_7
+from tests.support.domain.partition import Partition
 from veltrix.domain import commands
 from veltrix.domain.accounts.account import Pot
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.orders.registration import Money, MoneySource, RegistrationStatus
+from veltrix.domain.orders.registration import MoneySource, RegistrationStatus
 from veltrix.domain.values import replace
 from veltrix.lab.invariants.online import PaymentAtProvider, check_online, late_payments
 
@@ -27,7 +26,7 @@ PAYMENT_REFERENCE = f"ref {FIRST_PAYMENT}"
 
 @pytest.fixture
 def partition():
-    return partition_with_rules(VERSION_7)
+    return Partition()
 
 
 @pytest.fixture
@@ -135,7 +134,10 @@ def test_ticket_transferred_after_a_refund_passes(partition, paid_registration):
     )
     payment = PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, PRICE_MINOR)
     assert list(check_online([payment], [sender, recipient])) == []
-    assert "and paid 0" in violations(recipient, payment)
+    without_refund = [
+        replace(order, account=replace(order.account, refunds=())) for order in (sender, recipient)
+    ]
+    assert "and paid 0" in "\n".join(check_online([payment], without_refund))
 
 
 def test_missing_refund_is_reported_despite_a_transferred_ticket(paid_registration):
@@ -152,23 +154,21 @@ def test_missing_refund_is_reported_despite_a_transferred_ticket(paid_registrati
 
 
 def test_online_refund_is_not_required_for_a_new_holders_manual_payment(paid_registration):
-    """If the previous holder paid online (stored as `of_giver`), the organizer refunds the 500 manually.
+    """If the previous holder paid online, the organizer refunds the 500 manually.
 
     If one person made both payments, the refund must be online.
     """
-    (ticket,), (online,) = paid_registration.items, paid_registration.payment.money
+    (ticket,), (online,) = paid_registration.items, paid_registration.account.payments
     tickets = (ticket, replace(ticket, number=ticket.number + 1, price_minor=500, active=False, kept_minor=0))
-    for paid_by_previous_holder in True, UNSET:
-        payments = (
-            replace(online, of_giver=paid_by_previous_holder),
-            Money(MoneySource.BY_HAND, amount_minor=500),
-        )
-        payment = replace(paid_registration.payment, paid_minor=PRICE_MINOR + 500, money=payments)
+    payment = replace(paid_registration.payment, paid_minor=PRICE_MINOR + 500)
+    for payer in "new holder", online.payer:
+        manual = replace(online, id="manual", source=MoneySource.BY_HAND, payer=payer)
+        account = replace(paid_registration.account, payments=(online, manual))
         report = violations(
-            replace(paid_registration, items=tickets, payment=payment),
+            replace(paid_registration, items=tickets, payment=payment, account=account),
             PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0),
         )
-        assert ("is kept" in report) == (paid_by_previous_holder is UNSET)
+        assert ("is kept" in report) == (payer == online.payer)
 
 
 @pytest.mark.parametrize(("pot", "is_kept"), [(Pot.OWED, False), (Pot.SENDING, False), (Pot.FEE, True)])
@@ -177,7 +177,7 @@ def test_a_manual_payment_that_is_booked_for_a_refund_is_not_kept(pot, is_kept):
 
     The pot says what that money is set aside for: a refund that is owed or being sent, or a fee.
     """
-    partition = partition_with_rules()
+    partition = Partition()
     event = partition.create(conference(payment=PaymentTerms(online=OnlinePayment())))
     held = registration_after(partition.register(event, "std"))
     open_payment(partition, held)

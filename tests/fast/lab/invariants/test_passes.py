@@ -2,28 +2,22 @@
 ticket.
 
 A pass is sold through an event of its own. A visit takes two commands: one deducts it from the pass, and one
-registers for the date. The check reads their facts. `PASSES` is the version of the business rules that
-introduced passes.
+registers for the date. The check reads their facts.
 """
 
-import pytest
-
 from tests.support.domain.conference import registration_after
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
-from tests.support.rules_versions import PASSES
+from tests.support.domain.partition import Partition, dummy_payload, event_spec, make_ticket_type
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import PassTerms
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import PassVisit
 from veltrix.domain.values import replace
 from veltrix.lab.invariants.passes import check_passes
 
 
-@pytest.mark.parametrize("rules", [PASSES, NEWEST_RULES])
-def test_visit_without_ticket_and_ticket_without_visit_are_reported(rules):
-    partition = partition_with_rules(rules)
+def test_visit_without_ticket_and_ticket_without_visit_are_reported():
+    partition = Partition()
     spec = event_spec(
         slug="card",
         ticket_types=(
@@ -56,14 +50,9 @@ def test_visit_without_ticket_and_ticket_without_visit_are_reported(rules):
     assert violations() == [f"{visit_pass.id}: the visit vis_1 is gone, and nobody has a seat for it"]
     judgements.append(partition.register(date, visit=PassVisit("vis_1", visit_pass.id)))
     assert violations() == []
-    if rules == NEWEST_RULES:  # the used visit goes along with the pass
-        judgements.append(
-            partition.submit(
-                commands.Transfer(visit_pass.id, "bob", dummy_payload("cmd_1"), visit_pass.items[0].number),
-                pass_event,
-            )
-        )
-        assert (len(judgements[-1].facts), violations()) == (2, [])
+    transfer = commands.Transfer(visit_pass.id, "bob", dummy_payload("cmd_1"), visit_pass.items[0].number)
+    judgements.append(partition.submit(transfer, pass_event))  # the used visit goes along with the pass
+    assert (len(judgements[-1].facts), violations()) == (2, [])
     judgements.append(partition.register(date, visit=PassVisit("vis_2", visit_pass.id)))
     unbacked_order = registration_after(judgements[-1])
     assert violations() == [f"{unbacked_order.id}: the seat has no visit of {visit_pass.id}"]

@@ -18,9 +18,7 @@ from tests.support.domain.partition import (
     dummy_payload,
     event_spec,
     make_ticket_type,
-    partition_with_rules,
 )
-from tests.support.rules_versions import VERSION_4
 from veltrix.domain import commands
 from veltrix.domain.decider import Judgement
 from veltrix.domain.events.event import AccessCode, BankTransfer, EventSpec, PaymentTerms, PoolSpec, Waitlist
@@ -33,11 +31,11 @@ Change = Callable[[Fact], Fact]
 
 
 class EventHistory:
-    """A recorder of the facts that rules version 4 produces for one event."""
+    """A recorder of the facts of one event."""
 
     def __init__(self, spec: EventSpec) -> None:
-        self.partition: Partition = partition_with_rules(VERSION_4)
-        self.facts = [self._numbered(Fact(FactKind.RULES_ADOPTED, "", "", rules_version=VERSION_4))]
+        self.partition = Partition()
+        self.facts: list[NumberedFact] = []
         self.event = self.add(self.partition.submit(commands.CreateEvent(spec, "key")))[0].event
         self.add(self.partition.submit(commands.OpenEvent(), self.event))
 

@@ -12,6 +12,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.foundation.commands.event_cache import PUBLIC_CREDENTIAL, REGISTER_ROUTE
 from veltrix.lab.invariants.ledger import PartitionRecords
@@ -51,7 +52,7 @@ def violations(*exchanges: Exchange) -> list[str]:
                 offset=0,
                 outcome=Outcome.REFUSED,
                 log_time_ms=0,
-                rules_version=1,
+                rules_version=NEWEST_RULES,
                 command=command,
                 kind="register",
                 refusal=Refusal.FULL,
@@ -201,7 +202,7 @@ def test_unknown_receipt_or_receipt_with_the_wrong_decision_is_reported():
         offset=0,
         outcome=Outcome.REFUSED,
         log_time_ms=0,
-        rules_version=1,
+        rules_version=NEWEST_RULES,
         command="cmd_1",
         kind="register",
         refusal=Refusal.FULL,

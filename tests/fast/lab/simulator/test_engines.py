@@ -12,6 +12,7 @@ import asyncio
 import pytest
 
 from tests.support.simulator.world import empty_cluster, run_on_cluster
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.coordinator import LEASE_TTL_S, SimCoordinator
 from veltrix.lab.simulator.engines import SimLedger, SimLog
 from veltrix.lab.simulator.network import CALL_TIMEOUT_S
@@ -30,7 +31,7 @@ def empty_batch(term: Term, old: int = 0, new: int = 0) -> Changes:
         old_offset=old,
         new_offset=new,
         log_time_ms=0,
-        rules_version=1,
+        rules_version=NEWEST_RULES,
         next_seq=1,
         last_hash="",
     )

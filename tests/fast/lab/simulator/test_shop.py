@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.support.domain.partition import NOW_MS, dummy_payload, partition_with_rules
+from tests.support.domain.partition import NOW_MS, Partition, dummy_payload
 from tests.support.domain.refunds import paid_conference, record_online_payment
 from veltrix.adapters.memory import MemoryDocuments
 from veltrix.domain.money.orders import order_of
@@ -37,7 +37,7 @@ async def test_invoice_check_awaiting_payment_does_not_count_as_pending_work(
     The simulator therefore ignores it if it is far off (700 s), but not if it is due soon (20 s). Every other
     check must still run.
     """
-    partition = partition_with_rules()
+    partition = Partition()
     # `together` defers the invoice until the whole booking is confirmed.
     invoice_request = (
         {"invoice": InvoiceWish(prefix="A-", language="en", payload=dummy_payload("cmd_wish"), together=True)}

@@ -11,7 +11,6 @@ from tests.support.notification.harness import NotificationHarness, address_of, 
 from tests.support.notification.mails import parse_mail
 from veltrix.domain import limits
 from veltrix.domain.commands import (
-    AdoptRules,
     Approve,
     CancelEvent,
     Decline,
@@ -28,7 +27,6 @@ BANK_ACCOUNT = BankTransfer("Friends of Autumn", "DE02120300000000202051", days=
 async def set_up_application(**changes):
     """Return the test environment and Ada's application, with the acknowledgement already sent."""
     harness = await NotificationHarness().begin()
-    await harness.submit(AdoptRules(limits.NEWEST_RULES))
     ada = await harness.register(await harness.event(event_spec(needs_approval=True, **changes)))
     await mails(harness)
     return harness, ada

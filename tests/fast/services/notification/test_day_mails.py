@@ -20,7 +20,6 @@ from tests.support.notification.harness import NOW_MS, NotificationHarness, even
 from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.commands import (
     Actor,
-    AdoptRules,
     Approve,
     BeginRefund,
     Cancel,
@@ -50,7 +49,6 @@ from veltrix.domain.events.event import (
     Waitlist,
 )
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.returns import ReturnedBy
 from veltrix.domain.statement import statement_of
 from veltrix.domain.values import replace
@@ -76,7 +74,6 @@ def evening_times(days):
 async def create_course(offsets=(10, 17, 24, 31), **changes):
     """Return a harness and the id of a course with nine seats, whose days are `offsets` days from today."""
     harness = await NotificationHarness().begin()
-    await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     ticket_types = (
         TicketType("std", text("Course"), ("all",), price_minor=10_000),
         TicketType("free", text("Guest"), ("all",)),
@@ -110,10 +107,7 @@ async def run_reminders_until(harness, event, until_day):
     while harness.clock.ms < NOW_MS + until_day * 24 * HOUR_MS:
         harness.clock.ms += HOUR_MS
         if any(
-            due.remind
-            for due in await harness.ledger.due(
-                partition=0, before_ms=harness.clock.ms, limit=9, reminders=True
-            )
+            due.remind for due in await harness.ledger.due(partition=0, before_ms=harness.clock.ms, limit=9)
         ):
             await harness.submit(Remind(), event, actor=Actor.SYSTEM)
             today = datetime.fromtimestamp(harness.clock.ms / 1000, UTC).date()
@@ -550,7 +544,6 @@ async def test_the_mail_about_a_moved_slot_names_the_slot_and_a_new_overlap():
 async def test_a_ticket_for_a_cancelled_day_is_not_invited_to_the_other_days():
     """The confirmation mail is rendered after the day was cancelled."""
     harness = await NotificationHarness().begin()
-    await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     ticket = TicketType("std", text("Day ticket"), ("all",), valid_days=("day-2",))
     spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", capacity=9),), ticket_types=(ticket,))
     event = await harness.event(
@@ -566,7 +559,6 @@ async def test_a_ticket_for_a_cancelled_day_is_not_invited_to_the_other_days():
 async def test_mail_explains_why_an_unpaid_order_for_a_cancelled_day_is_cancelled():
     """The refund leaves nothing to pay, but must not confirm the order."""
     harness = await NotificationHarness().begin()
-    await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     ticket = TicketType("std", text("Day ticket"), ("all",), price_minor=3_000, valid_days=("day-2",))
     spec = event_spec(
         time_zone="UTC", pools=(PoolSpec("all", capacity=9),), ticket_types=(ticket,), payment=PAY_BY_TRANSFER
@@ -586,7 +578,6 @@ async def test_mail_explains_why_an_unpaid_order_for_a_cancelled_day_is_cancelle
 
 async def test_expired_waitlist_order_gets_one_mail_that_names_only_its_own_day():
     harness = await NotificationHarness().begin()
-    await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     tickets = (TicketType("std", text("Day ticket"), ("all",), valid_days=("day-1",)),)
     spec = event_spec(
         time_zone="UTC", pools=(PoolSpec("all", capacity=1),), ticket_types=tickets, waitlist=Waitlist(size=5)

@@ -278,9 +278,7 @@ async def test_process_without_cached_facts_renders_the_same_mails_from_the_ledg
     await harness.new_process().dispatch()
     from_ledger = {mail.notice: mail.content for mail in harness.mails()}
     assert len(from_ledger) == 94  # 70 confirmations and 24 changes of ticket type
-    second_harness = await NotificationHarness(
-        ledger=harness.ledger, vault=harness.vault, clock=harness.clock
-    ).begin()
+    second_harness = NotificationHarness(ledger=harness.ledger, vault=harness.vault, clock=harness.clock)
     await second_harness.new_process().run()
     assert {mail.notice: mail.content for mail in second_harness.mails()} == from_ledger
 

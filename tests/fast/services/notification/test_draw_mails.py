@@ -20,7 +20,6 @@ from tests.support.notification.mails import event, mail_text, parse_mail, regis
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     Actor,
-    AdoptRules,
     Cancel,
     CancelEvent,
     ChangeEvent,
@@ -59,7 +58,6 @@ IBAN_START = "DE02"
 async def create_draw(**changes):
     """Return a test environment and the id of an event with a draw for one seat."""
     harness = await NotificationHarness().begin()
-    await harness.submit(AdoptRules(limits.NEWEST_RULES))
     spec = event_spec(**{"draw": DRAW, "waitlist": Waitlist(size=10), **changes})
     pools = tuple(PoolSpec(pool.key, capacity=1) for pool in spec.pools)
     return harness, await harness.event(replace(spec, pools=pools))

@@ -15,7 +15,6 @@ from veltrix.domain import limits
 from veltrix.domain.commands import (
     Actor,
     AddTicket,
-    AdoptRules,
     Cancel,
     CancelEvent,
     RecordPayment,
@@ -38,10 +37,9 @@ async def place_order(harness, event, method=PaymentMethod.ONLINE):
     return held.fact.registration
 
 
-async def held_order(method=PaymentMethod.ONLINE, minutes=30, rules=limits.NEWEST_RULES):
+async def held_order(method=PaymentMethod.ONLINE, minutes=30):
     """Return a test environment and an unpaid order in it."""
     harness = await NotificationHarness().begin()
-    await harness.submit(AdoptRules(rules))
     terms = PaymentTerms(transfer=ACCOUNT, online=OnlinePayment(minutes))
     return harness, await place_order(harness, await harness.event(event_spec(payment=terms)), method)
 
@@ -113,16 +111,9 @@ async def test_one_request_covers_a_ticket_that_was_added():
     assert "€98" in parse_mail(harness.mails()[0].content).text
 
 
-@pytest.mark.parametrize(
-    ("method", "rules"), [(PaymentMethod.TRANSFER, limits.NEWEST_RULES), (PaymentMethod.ONLINE, 10)]
-)
-async def test_request_is_immediate_for_bank_transfers_and_under_old_rules(method, rules):
-    """Bank details are needed to pay.
-
-    Rules version 10 permits a rollback to release 0.7.0, which would send a delayed request even after the
-    payment.
-    """
-    harness, _ = await held_order(method, rules=rules)
+async def test_request_is_immediate_for_bank_transfers():
+    """Bank details are needed to pay."""
+    harness, _ = await held_order(PaymentMethod.TRANSFER)
     assert await subjects_after(harness, wait_ms=0) == ["Please pay"]
 
 

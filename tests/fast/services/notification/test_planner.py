@@ -26,11 +26,11 @@ from tests.support.notification.harness import (
     event_spec,
     person_of,
 )
+from tests.support.platform import running_platform
 from veltrix.adapters.memory import MemoryLedger, MemoryNotices
 from veltrix.adapters.sqlite import SqliteNotices
 from veltrix.domain.commands import (
     Actor,
-    AdoptRules,
     AttributeKey,
     Cancel,
     CancelEvent,
@@ -49,8 +49,8 @@ from veltrix.domain.commands import (
     RemoveAttendee,
 )
 from veltrix.domain.events.event import PaymentTerms, PoolSpec
-from veltrix.domain.facts import NumberedFact
-from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.facts import FactKind, NumberedFact
+from veltrix.domain.identifiers import received_id
 from veltrix.domain.notices import addressees
 from veltrix.formats.encoding.encryption import Person
 from veltrix.ports.errors import Unavailable
@@ -122,38 +122,59 @@ async def test_hold_and_waitlist_changes_get_notices(harness):
     ]
 
 
-async def test_later_facts_reach_the_holder_of_a_transferred_ticket(harness):
-    event = await harness.event(event_spec(holds=HOLDS))
-    ada = await harness.register(event, "Ada", "std", "std")
-    await harness.transfer(ada, "Bob", ticket_number=2)
-    await harness.submit(ConfirmHold(ada.id), event)
-    await harness.publish()
+@pytest.fixture
+async def old_transfer(harness):
+    """Yield a platform, Ada's held order, and Bob's hash. Rules 3 left Bob's ticket 2 in Ada's order."""
+    async with running_platform(snapshot="orders/ticket-transferred-within-order") as platform:
+        await platform.wait_for_rules_adoption()
+        harness.ledger, harness.vault = platform.ledger, platform.vault
+        facts = [numbered.fact for numbered in await platform.ledger.facts(0, after_seq=0, limit=100)]
+        [bob] = [fact.person for fact in facts if fact.kind is FactKind.REGISTRATION_TRANSFERRED]
+        yield platform, await platform.ledger.registration(platform.recorded["order"]), bob
+
+
+async def plan_after(harness, platform, path, **body):
+    """Send the organizer's request, and plan its notices in a new process."""
+    (await platform.organizer.post(path, json=body)).raise_for_status()
+    await platform.stop_processing()  # marks all facts as published
     await harness.new_process().plan()
-    await harness.submit(Cancel(ada.id, ticket_number=2), event)
-    await harness.publish()
-    await harness.new_process().plan()
-    assert await harness.kinds_and_recipients(ada) == [
-        ("held", ADA),
-        ("ticket", BOB),
-        ("seat_handed_over", ADA),
-        ("confirmed", ADA),
-        ("ticket", BOB),
-        ("seat_cancelled", ADA),
-        ("ticket_withdrawn", BOB),
+    await platform.start_processing()
+
+
+async def test_later_facts_reach_the_holder_of_a_transferred_ticket(harness, old_transfer):
+    platform, order, bob = old_transfer
+    ada = order.person
+    await plan_after(harness, platform, f"/v1/registrations/{order.id}/confirm")
+    await plan_after(harness, platform, f"/v1/registrations/{order.id}/cancel", seat=2)
+    assert await harness.kinds_and_recipients(order) == [
+        ("held", ada),
+        ("ticket", bob),
+        ("seat_handed_over", ada),
+        ("confirmed", ada),
+        ("ticket", bob),
+        ("seat_cancelled", ada),
+        ("ticket_withdrawn", bob),
     ]
 
 
-async def test_second_transfer_notifies_the_intermediate_holder(harness):
-    event = await harness.event()
-    ada = await harness.register(event, "Ada", "std", "std")
-    await harness.transfer(ada, "Bob", ticket_number=2)
-    await harness.transfer(ada, "Eve", ticket_number=2)
-    await harness.publish()
-    await harness.new_process().plan()
-    assert (await harness.kinds_and_recipients(ada))[3:] == [
-        ("ticket", EVE),
-        ("seat_handed_over", ADA),
-        ("ticket_withdrawn", BOB),
+async def test_second_transfer_notifies_the_intermediate_holder(harness, old_transfer):
+    platform, order, bob = old_transfer
+    eve = {"name": "Eve", "email": "eve@example.org"}
+    await plan_after(harness, platform, f"/v1/registrations/{order.id}/transfer", contact=eve, seat=2)
+    received = await platform.ledger.registration(received_id(order.id, 2))
+    assert (await harness.kinds_and_recipients(order))[3:] == [
+        ("seat_handed_over", order.person),
+        ("ticket_withdrawn", bob),
+    ]
+    assert [recipient for _, recipient in await harness.kinds_and_recipients(received)] == [received.person]
+
+
+async def test_event_cancellation_reaches_the_holder_of_a_transferred_ticket(harness, old_transfer):
+    platform, order, bob = old_transfer
+    await plan_after(harness, platform, f"/v1/events/{order.event}/cancel")
+    assert (await harness.kinds_and_recipients(order))[-2:] == [
+        ("event_cancelled", order.person),
+        ("event_cancelled", bob),
     ]
 
 
@@ -162,16 +183,12 @@ async def test_event_cancellation_notifies_only_active_registrations(harness):
     ada = await harness.register(event, "Ada", "std")
     cancelled = await harness.register(event, "Gone", "std")
     waiting = await harness.register(event, "Eve", "std")
-    await harness.transfer(ada, "Bob", ticket_number=1)
     await harness.submit(Cancel(cancelled.id), event)
     await harness.submit(CancelEvent(), event)
     await harness.publish()
     process = harness.new_process()
     await process.plan()
-    assert (await harness.kinds_and_recipients(ada))[-2:] == [
-        ("event_cancelled", ADA),
-        ("event_cancelled", BOB),
-    ]
+    assert (await harness.kinds_and_recipients(ada))[-1] == ("event_cancelled", ADA)
     assert (await harness.kinds_and_recipients(waiting))[-1] == ("event_cancelled", EVE)
     assert (await harness.kinds_and_recipients(cancelled))[-1][0] == "cancelled"
     assert await harness.notices.jobs(limit=10) == []
@@ -243,7 +260,6 @@ async def test_erasing_a_guest_deletes_sent_mails_and_omits_them_from_pending_on
     key.
     """
     event = await harness.event()
-    await harness.submit(AdoptRules(NEWEST_RULES))
     ada = await harness.register(event, "Ada", "std", "std", attendees=attendees(None, "Gina"))
     await harness.publish()
     process = harness.new_process()
@@ -277,7 +293,6 @@ async def test_a_guests_pending_mail_outlives_the_deletion_of_answers(harness, i
     The mail must not go to a later ticket holder.
     """
     event = await harness.event()
-    await harness.submit(AdoptRules(NEWEST_RULES))
     old_payloads, new_payloads = [
         {
             name: await harness.encrypt_person(event, Person(name, address_of(name)))
@@ -361,7 +376,6 @@ async def test_unpublished_facts_are_not_planned(harness):
 async def test_notices_do_not_depend_on_how_far_reads_lag_behind_the_feed(harness, missing_commands):
     """Only the ledger knows that Ada bought the ticket whose payment arrives after its transfer."""
     ledger = harness.ledger
-    await harness.submit(AdoptRules(NEWEST_RULES))
     event = await harness.event(event_spec(payment=PaymentTerms(at_door=True)))
     states = [deepcopy(ledger._tables)]
     ada = await harness.register(event, "Ada")

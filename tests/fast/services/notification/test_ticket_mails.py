@@ -2,8 +2,7 @@
 commands in memory.
 
 The contact places the order, and a guest holds one of its tickets. A booking is an order for several dates.
-Ticket codes start with "T1", and a negative payment records a refund. The business rules are versioned: tests
-start at version 4, and `AdoptRules` upgrades to a version with the feature under test.
+Ticket codes start with "T1", and a negative payment records a refund.
 """
 
 from __future__ import annotations
@@ -27,13 +26,12 @@ from tests.support.notification.harness import (
     text,
 )
 from tests.support.notification.mails import ParsedMail, notice_data, parse_mail, render_notice
-from tests.support.rules_versions import VERSION_4, VERSION_7, VERSION_8
+from tests.support.platform import running_platform
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain.accounts.account import RefundStatus
 from veltrix.domain.codes import find_code
 from veltrix.domain.commands import (
     Actor,
-    AdoptRules,
     AttributeKey,
     BeginRefund,
     Cancel,
@@ -65,7 +63,7 @@ from veltrix.domain.events.event import (
     Waitlist,
 )
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.limits import PAYMENT_REQUEST_DELAY_MS
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
 from veltrix.domain.money.vat import history_after
@@ -167,9 +165,8 @@ class MailHarness:
 
 @pytest.fixture
 async def mailer():
-    """Return a harness for an open event under rules version 4."""
+    """Return a harness for an open event."""
     harness = await NotificationHarness().begin()
-    await harness.submit(AdoptRules(VERSION_4))
     return MailHarness(harness, await harness.event(CONFERENCE_SPEC))
 
 
@@ -228,7 +225,6 @@ async def test_waitlisted_guest_is_promised_no_ticket(mailer):
 
 
 async def test_guest_gets_a_new_code_when_the_contacts_address_is_corrected(mailer):
-    await mailer.notifications.submit(AdoptRules(VERSION_8))
     order = await mailer.register("Eda", guests=["Grace"])
     assert "new code" not in (await mailer.mails())["Grace"].text
     encrypted_person = await mailer.notifications.encrypt_person(
@@ -246,10 +242,11 @@ async def test_guest_gets_a_new_code_when_the_contacts_address_is_corrected(mail
 
 async def test_online_payment_request_has_no_bank_details():
     harness = await NotificationHarness().begin()
-    await harness.submit(AdoptRules(VERSION_7))
     spec = replace(CONFERENCE_SPEC, payment=PaymentTerms(transfer=BANK_ACCOUNT, online=OnlinePayment()))
     mailer = MailHarness(harness, await harness.event(spec))
     await mailer.register("Ada", payment=PaymentMethod.ONLINE)
+    assert await mailer.mails() == {}, "the buyer may still be paying"
+    harness.clock.ms += PAYMENT_REQUEST_DELAY_MS
     mail = (await mailer.mails())["Ada"]
     assert mail.message["subject"] == "Please pay: Autumn Conference & Fair"
     for body in visible_texts(mail):
@@ -260,7 +257,6 @@ async def test_online_payment_request_has_no_bank_details():
 
 
 async def test_mail_about_one_booking_date_refers_to_the_total_for_all(mailer):
-    await mailer.notifications.submit(AdoptRules(VERSION_8))
     encrypted_person = await mailer.notifications.encrypt_person(
         mailer.event, Person("Ada", address_of("Ada"))
     )
@@ -362,7 +358,6 @@ async def test_french_colons_have_a_space_before_them(mailer):
 
 
 async def test_refund_mail_shows_this_refund_and_the_running_total(mailer):
-    await mailer.notifications.submit(AdoptRules(VERSION_7))
     order = await mailer.register("Ada", payment=PaymentMethod.TRANSFER)
     await mailer.mails()
     await mailer.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=4900))
@@ -381,25 +376,20 @@ async def test_refund_mail_shows_this_refund_and_the_running_total(mailer):
 
 
 @pytest.mark.parametrize("source", [MoneySource.PROVIDER, MoneySource.TRANSFER, MoneySource.BY_HAND])
-async def test_old_rules_ask_the_new_holder_for_refund_bank_details(mailer, source):
-    """Under rules version 7, the original payer cannot be contacted after a ticket transfer.
+async def test_old_cancellation_asks_the_new_holder_for_refund_bank_details(source):
+    """The snapshot's rules 7 stored no payer, so the payer cannot be contacted after a ticket transfer.
 
-    Online payments are still refunded to the payer, and are omitted from the holder's mail.
+    For each source, a ticket of €49 was paid, transferred to SOURCE@example.org and cancelled. Online
+    payments are still refunded to the payer, and are omitted from the holder's mail.
     """
-    await mailer.notifications.submit(AdoptRules(VERSION_7))
-    order = await mailer.register("Ada", payment=PaymentMethod.TRANSFER)
-    await mailer.mails()
-    await mailer.submit(
-        RecordPayment(order.id, person_of("Ada"), amount_minor=4900, reference="pay_1", source=source)
-    )
-    await mailer.mails()
-    encrypted_person = await mailer.notifications.encrypt_person(
-        mailer.event, Person("Bob", address_of("Bob"))
-    )
-    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.items[0].number))
-    await mailer.mails()
-    await mailer.submit(Cancel(received_id(order.id, order.items[0].number)))
-    text = " ".join((await mailer.mails())["Bob"].text.split())
+    async with running_platform(snapshot="orders/cancelled-after-transfer-without-payer") as platform:
+        await platform.wait_for_rules_adoption()
+        await platform.stop_processing()  # marks all facts as published
+        harness = NotificationHarness(ledger=platform.ledger, vault=platform.vault)
+        await harness.new_process().run()
+    *_, mail = (mail for mail in harness.mails() if mail.recipient == address_of(source.value))
+    text = " ".join(parse_mail(mail.content).text.split())
+    assert "Your order is cancelled" in text
     is_asked = source is not MoneySource.PROVIDER
     assert ("You can already add your bank details" in text) == is_asked
     assert ("Refund not decided yet: €49" in text) == is_asked
@@ -407,7 +397,6 @@ async def test_old_rules_ask_the_new_holder_for_refund_bank_details(mailer, sour
 
 async def test_a_previous_holder_is_notified_when_the_hold_expires():
     harness = await NotificationHarness().begin()
-    await harness.submit(AdoptRules(NEWEST_RULES))
     mailer = MailHarness(harness, await harness.event(CONFERENCE_SPEC))
     order = await mailer.register("Ada", payment=PaymentMethod.TRANSFER)
     await mailer.mails()
@@ -427,7 +416,6 @@ async def test_a_previous_holder_is_notified_when_the_hold_expires():
 async def test_an_online_refund_is_announced_to_its_payer_alone(transfers_whole_order):
     """The payer is notified when the refund is sent or fails, but not when it is started."""
     harness = await NotificationHarness().begin()
-    await harness.submit(AdoptRules(NEWEST_RULES))
     mailer = MailHarness(harness, await harness.event(CONFERENCE_SPEC))
     order = await mailer.register("Ada")
     payment = "pay_" + "1" * 32
@@ -469,7 +457,6 @@ async def test_an_online_refund_is_announced_to_its_payer_alone(transfers_whole_
 
 
 async def test_full_refund_mail_shows_no_total(mailer):
-    await mailer.notifications.submit(AdoptRules(VERSION_7))
     order = await mailer.register("Ada", guests=[None], payment=PaymentMethod.TRANSFER)
     for command in (RecordPayment(order.id, person_of("Ada"), amount_minor=9800), CancelEvent()):
         await mailer.mails()
@@ -483,7 +470,6 @@ async def test_full_refund_mail_shows_no_total(mailer):
 
 async def test_cancellation_mail_shows_the_fee_and_the_refund_method():
     harness = await NotificationHarness().begin()
-    await harness.submit(AdoptRules(VERSION_7))
     spec = replace(CONFERENCE_SPEC, returning=True, refund_steps=(RefundStep(hours=0, percent=50),))
     mailer = MailHarness(harness, await harness.event(spec))
     order = await mailer.register("Ada", guests=[None], payment=PaymentMethod.TRANSFER)
@@ -507,7 +493,6 @@ async def test_cancellation_mail_shows_the_fee_and_the_refund_method():
 @pytest.mark.parametrize("cancels_event", [True, False])
 async def test_refund_mail_after_cancellation_links_to_the_order_instead_of_tickets(cancels_event):
     harness = await NotificationHarness().begin()
-    await harness.submit(AdoptRules(VERSION_8))
     mailer = MailHarness(harness, await harness.event(CONFERENCE_SPEC))
     order = await mailer.register("Ada", payment=PaymentMethod.TRANSFER)
     await mailer.mails()
@@ -539,7 +524,6 @@ async def test_date_listed_in_a_booking_mail_gets_no_confirmation_but_later_mail
 
 
 async def test_ticket_paid_in_test_mode_is_marked(mailer):
-    await mailer.notifications.submit(AdoptRules(VERSION_7))
     order = await mailer.register("Ada", payment=PaymentMethod.TRANSFER)
     await mailer.mails()
     await mailer.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=4900, test_mode=True))
@@ -559,7 +543,6 @@ async def test_mail_shows_the_discounted_price(mailer):
 async def test_custom_template_gets_full_ticket_tax_and_payment_details(mailer):
     source = "{{ when }} ({{ zone }}) {{ deadline }} {{ registration }}\n{{ seats }}"
     custom = CustomText(Draft("held", "en", "{{ title }}", source))
-    await mailer.notifications.submit(AdoptRules(NEWEST_RULES))
     mailer.event = await mailer.notifications.event(
         replace(CONFERENCE_SPEC, slug="b", returning=True, refund_steps=(RefundStep(hours=0, percent=50),))
     )
@@ -584,7 +567,6 @@ async def test_custom_template_gets_full_ticket_tax_and_payment_details(mailer):
 
 
 async def test_a_mail_names_the_vat_that_a_sold_ticket_has_kept(mailer):
-    await mailer.notifications.submit(AdoptRules(NEWEST_RULES))
     order = await mailer.register("Ada", payment=PaymentMethod.TRANSFER)
     event = await mailer.notifications.view(mailer.event)
     spec = replace(
@@ -807,7 +789,6 @@ async def test_cancelled_event_sends_no_payment_request_or_reminder(mailer):
 
 
 async def test_event_cancellation_mail_shows_the_reduced_price_and_asks_for_bank_details(mailer):
-    await mailer.notifications.submit(AdoptRules(VERSION_7))
     order = await mailer.register("Ada", payment=PaymentMethod.TRANSFER)
     await mailer.mails()
     await mailer.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=4900))
@@ -822,7 +803,6 @@ async def test_event_cancellation_mail_shows_the_reduced_price_and_asks_for_bank
 
 
 async def test_mail_in_test_mode_says_that_codes_are_invalid_at_the_door(mailer):
-    await mailer.notifications.submit(AdoptRules(VERSION_7))
     order = await mailer.register("Ada", payment=PaymentMethod.TRANSFER)
     await mailer.mails()
     await mailer.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=4900, test_mode=True))
@@ -834,7 +814,6 @@ async def test_mail_in_test_mode_says_that_codes_are_invalid_at_the_door(mailer)
 async def test_calendar_sequence_keeps_rising_after_a_restore():
     """Facts lost in the restore had higher sequence numbers than the next ones."""
     harness = await NotificationHarness().begin()
-    await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     event = await harness.event()
     await harness.submit(MarkRestored(harness.clock.ms, skip_tickets=10_000), event, actor=Actor.SYSTEM)
     await harness.register(event)
@@ -849,7 +828,6 @@ async def test_an_unpaid_booking_gets_one_reminder(mailer):
 
     `listed` omits each date's own confirmation, and `quiet` marks the later dates.
     """
-    await mailer.notifications.submit(AdoptRules(NEWEST_RULES))
     for is_later in False, True, True:
         encrypted_person = await mailer.notifications.encrypt_person(
             mailer.event, Person("Ada", address_of("Ada"), quiet=is_later, listed=True)

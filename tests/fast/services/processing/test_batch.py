@@ -1,9 +1,9 @@
 """Tests that the same command log produces the same ledger (stored state), however it is split into batches.
 
 `Partition` builds the commands, and `Replay` decides them into an in-memory ledger. Each command gets a
-decision and may emit facts. Creating and opening an event takes offsets 0 and 1, so the first registration
-has offset 2. A quarantined command is skipped because deciding it raised. A "continuation" is a system
-command that resumes waitlist promotions that did not fit into one decision.
+decision and may emit facts. Offset 0 adopts the rules and two more create and open an event, so the first
+registration has offset 3. A quarantined command is skipped because deciding it raised. A "continuation" is a
+system command that resumes waitlist promotions that did not fit into one decision.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from tests.support.processing.replaying import (
     records_of,
     replayed,
     split_batches,
+    started_partition,
 )
 from veltrix.domain import commands, decider, limits
 from veltrix.domain.commands import Actor, Envelope
@@ -71,7 +72,7 @@ async def test_batch_decisions_match_a_fully_loaded_partition(seed: int, sizes: 
 @pytest.fixture
 def partition() -> Partition:
     """Return an in-memory partition that is used only to build commands."""
-    return Partition()
+    return started_partition()
 
 
 def submitted_records(partition: Partition) -> list[LogRecord]:
@@ -85,12 +86,12 @@ async def test_duplicate_within_a_batch_refers_to_the_original(partition: Partit
     envelope, _ = partition.log[-1]
     values = [*partition.log, (envelope, NOW_MS), (replace(envelope, fingerprint="other"), NOW_MS)]
     [outcome] = await Replay().decide(records_of(values))
-    first, again, other = outcome.changes.decisions[2:]
+    first, again, other = outcome.changes.decisions[3:]
     assert first.outcome == Outcome.ACCEPTED
     assert again.outcome == Outcome.DUPLICATE
     assert other.outcome == Outcome.KEY_REUSED
-    assert (again.original, other.original) == (2, 2)
-    assert len(outcome.changes.facts) == 3
+    assert (again.original, other.original) == (3, 3)
+    assert len(outcome.changes.facts) == 4
 
 
 async def test_duplicate_in_a_later_batch_refers_to_the_original(partition: Partition):
@@ -99,9 +100,9 @@ async def test_duplicate_in_a_later_batch_refers_to_the_original(partition: Part
     envelope, _ = partition.log[-1]
     replay = Replay()
     await replay.decide(submitted_records(partition))
-    [outcome] = await replay.decide([record(3, envelope)])
+    [outcome] = await replay.decide([record(4, envelope)])
     assert [(decision.outcome, decision.original) for decision in outcome.changes.decisions] == [
-        (Outcome.DUPLICATE, 2)
+        (Outcome.DUPLICATE, 3)
     ]
 
 
@@ -116,7 +117,7 @@ async def test_a_record_that_was_appended_twice_keeps_its_key(partition: Partiti
     replay = Replay()
     await replay.decide(records_of(values))
     unused = await swept_keys(replay.ledger, partition=0, after_offset=-1, before_ms=NOW_MS + 1, limit=100)
-    assert unused == [(4, "key_" + "2" * 32)]
+    assert unused == [(5, "key_" + "2" * 32)]
 
 
 INVALID_RECORDS: dict[str, tuple[bytes, Refusal]] = {
@@ -134,22 +135,22 @@ async def test_invalid_record_is_refused_and_processing_continues(partition: Par
     value, refusal = INVALID_RECORDS[name]
     event = partition.create(event_spec())
     partition.register(event)
-    create, opened, register = partition.log
-    values: list[tuple[Any, int]] = [create, (value, NOW_MS), opened, (value, NOW_MS), register]
+    adopt, create, opened, register = partition.log
+    values: list[tuple[Any, int]] = [adopt, create, (value, NOW_MS), opened, (value, NOW_MS), register]
     [outcome] = await Replay().decide(records_of(values))
     decisions = outcome.changes.decisions
-    assert [decision.refusal for decision in decisions] == [None, refusal, None, refusal, None]
-    assert [decision.offset for decision in decisions] == [0, 1, 2, 3, 4]
-    bad = decisions[1]
+    assert [decision.refusal for decision in decisions] == [None, None, refusal, None, refusal, None]
+    assert [decision.offset for decision in decisions] == [0, 1, 2, 3, 4, 5]
+    bad = decisions[2]
     assert bad.outcome is Outcome.REFUSED
     assert bad.detail
     assert (bad.command, bad.facts, bad.first_seq, bad.log_time_ms) == ("", 0, 0, NOW_MS)
-    assert outcome.changes.new_offset == 5
+    assert outcome.changes.new_offset == 6
 
 
 def make_decision_raise(monkeypatch: pytest.MonkeyPatch, person: str) -> None:
     """Make the decision for one person raise after it has modified the state."""
-    original_step = decider.RULES[1].steps[commands.Register]
+    original_step = decider.RULES[limits.NEWEST_RULES][commands.Register]
 
     def step(context: Any, body: Any) -> Any:
         if body.person == person:
@@ -157,7 +158,7 @@ def make_decision_raise(monkeypatch: pytest.MonkeyPatch, person: str) -> None:
             raise ZeroDivisionError("a defect")
         return original_step(context, body)
 
-    monkeypatch.setitem(decider.RULES[1].steps, commands.Register, step)
+    monkeypatch.setitem(decider.RULES[limits.NEWEST_RULES], commands.Register, step)
 
 
 async def test_raising_decision_aborts_the_batch_with_its_index(
@@ -169,7 +170,7 @@ async def test_raising_decision_aborts_the_batch_with_its_index(
     make_decision_raise(monkeypatch, "bob")
     with pytest.raises(Poisoned, match="ZeroDivisionError: a defect") as caught:
         await Replay().decide(submitted_records(partition))
-    assert caught.value.index == 3
+    assert caught.value.index == 4
 
 
 async def test_replay_with_the_quarantine_list_makes_the_same_ledger(
@@ -179,9 +180,9 @@ async def test_replay_with_the_quarantine_list_makes_the_same_ledger(
     event = partition.create(event_spec())
     for person in ("ann", "bob", "cyd"):
         partition.register(event, person=person)
-    partition.judge(partition.log[3][0])  # bob tries again
+    partition.judge(partition.log[4][0])  # bob tries again
     records = submitted_records(partition)
-    quarantined = {3: "ZeroDivisionError: a defect"}
+    quarantined = {4: "ZeroDivisionError: a defect"}
     make_decision_raise(monkeypatch, "bob")
     live = Replay(quarantined)
     for log_record in records:
@@ -191,12 +192,12 @@ async def test_replay_with_the_quarantine_list_makes_the_same_ledger(
     assert rows == await replayed(records, [len(records)], quarantined)
     assert rows == await replayed(records, [2, 2, 2], await live.ledger.quarantined(0))
     decisions = [(await live.ledger.decision(envelope.id)) for envelope, _ in partition.log]
-    outcome = decisions[3]
+    outcome = decisions[4]
     ledger = live.ledger
     assert outcome is not None
-    assert (outcome[0].outcome, outcome[0].detail) == (Outcome.QUARANTINED, quarantined[3])
+    assert (outcome[0].outcome, outcome[0].detail) == (Outcome.QUARANTINED, quarantined[4])
     assert outcome[0].key_id is not None
-    assert (await ledger.head(0)).next_offset == 6  # type: ignore[union-attr]  # the partition exists
+    assert (await ledger.head(0)).next_offset == 7  # type: ignore[union-attr]  # the partition exists
 
 
 async def test_event_change_starts_a_new_batch(partition: Partition):
@@ -208,7 +209,7 @@ async def test_event_change_starts_a_new_batch(partition: Partition):
         )
         partition.register(event)
     outcomes = await Replay().decide(submitted_records(partition))
-    assert [len(outcome.changes.decisions) for outcome in outcomes] == [2, 2, 2]
+    assert [len(outcome.changes.decisions) for outcome in outcomes] == [3, 2, 2]
 
 
 async def test_an_event_of_another_partition_is_unknown(partition: Partition):
@@ -232,12 +233,12 @@ async def test_each_reply_carries_its_commands_own_fact(partition: Partition):
     partition.submit(commands.Cancel(first), event)
     partition.judge(partition.log[-1][0])
     records = [
-        replace(log_record, reply_to="me" if log_record.offset else "")
+        replace(log_record, reply_to="me" if log_record.offset > 1 else "")
         for log_record in submitted_records(partition)
     ]
     [outcome] = await Replay().decide(records)
     replies = outcome.replies["me"]
-    assert [reply.decision.offset for reply in replies] == [1, 2, 3, 4, 5]
+    assert [reply.decision.offset for reply in replies] == [2, 3, 4, 5, 6]
     kinds = [reply.own.fact.kind if reply.own is not None else None for reply in replies]
     assert kinds == [
         FactKind.EVENT_OPENED,
@@ -367,10 +368,10 @@ async def test_uncommitted_batch_does_not_modify_the_ledger(partition: Partition
     await replay.decide(submitted_records(partition))
     before = await replay.rows()
     registered = partition.register(event)
-    entries = read_entries([record(3, partition.log[-1][0])])
+    entries = read_entries([record(4, partition.log[-1][0])])
     needs = needs_of(Replay().state, entries)
     other = Replay()
-    other.state.next_offset = 3
+    other.state.next_offset = 4
     merge(other.state, entries, await replay.ledger.load(0, needs))
     outcome = decide_batch(other.state, entries, TERM, {})
     assert registered.decision.refusal is None

@@ -12,15 +12,11 @@ from tests.support.invoices.business import (
     ADDRESS,
     SELLER,
     invoicing_platform,
-    register_buyer,
-    request_invoice,
 )
-from tests.support.platform import new_idempotency_key, order_body
+from tests.support.platform import new_idempotency_key, order_body, running_platform
 from tests.support.processing.keys import erase, swept_keys, vault_audit, wait_for_relay
-from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Envelope, IssueInvoice
 from veltrix.domain.decider import refuse_record
-from veltrix.domain.identifiers import received_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.state import PartitionState
 from veltrix.domain.values import replace
@@ -62,10 +58,9 @@ async def transfer(platform, registration, **overrides):
 
 
 @pytest.mark.parametrize("details", [SELLER, RECEIPTS], ids=["issued", "requested"])
-@pytest.mark.parametrize("rules_version", [10, 11])
-async def test_version_conflict_destroys_a_new_key_but_not_a_shared_one(details, rules_version):
+async def test_version_conflict_destroys_a_new_key_but_not_a_shared_one(details):
     """An automatic correction reuses the invoice's key, and a buyer's request has a new one."""
-    async with invoicing_platform(details, rules_version) as (platform, event):
+    async with invoicing_platform(details) as (platform, event):
         stored = await order_with_invoice(platform, event)
         shared = (stored.invoice_wish or stored.invoices[0]).payload
         [(new_key, _)] = await platform.vault.reserve(1)
@@ -77,7 +72,7 @@ async def test_version_conflict_destroys_a_new_key_but_not_a_shared_one(details,
 
 
 async def test_the_sweep_keeps_the_key_of_a_correction_with_another_refusal():
-    """Release 0.8.0 left refused corrections in the ledger, and each start sweeps them again."""
+    """A refused correction stays in the ledger, and each start sweeps it again."""
     async with invoicing_platform() as (platform, event):
         stored = await order_with_invoice(platform, event)
         await platform.organizer.post(f"/v1/registrations/{stored.id}/cancel")
@@ -143,15 +138,9 @@ async def test_key_of_a_requested_invoice_is_kept_longer_for_a_postponed_event()
 
 
 async def test_an_invoice_key_lasts_for_the_credit_note_of_a_transferred_ticket():
-    """Rules 10 store the credit note in the recipient's registration, here a year later."""
-    async with invoicing_platform(rules_version=10) as (platform, event):
-        registration, link = await register_buyer(platform, event, tickets=2)
-        await request_invoice(platform, link)
-        ticket_number = (await platform.ledger.registration(registration)).items[1].number
-        await transfer(platform, registration, seat=ticket_number)
-        next_year_ms = platform.clock.now_ms() + 366 * limits.DAY_MS
-        wall_clock.freeze(next_year_ms)
-        path = f"/v1/registrations/{received_id(registration, ticket_number)}/cancel"
-        assert (await platform.organizer.post(path)).is_success
+    """In the snapshot, rules 10 stored the credit note in the recipient's registration, a year later."""
+    async with running_platform(snapshot="invoices/credit-note-of-recipient") as platform:
+        await platform.wait_for_rules_adoption()
+        event = platform.recorded["event"]
         assert await run_retention(platform, event)
         assert not await run_retention(platform, event)

@@ -1,8 +1,9 @@
 """Tests of the partition processor, which reads commands from the log, decides them, commits and replies.
 
 The tests inject a failure at each step. The fake ledger (database) raises the errors in `script` or those
-returned by `refuse`, and records commit attempts in `tries`. Offsets 0 and 1 create and open the event.
-"partition/0b" is a second lock name, which lets a successor start without the first lock being released.
+returned by `refuse`, and records commit attempts in `tries`. Offset 0 adopts the rules, and offsets 1 and 2
+create and open the event. "partition/0b" is a second lock name, which lets a successor start without the
+first lock being released.
 
 An owner is "fenced" when a successor with a higher term takes over. A record is "quarantined" when it is
 skipped because it cannot be decided or stored.
@@ -149,14 +150,14 @@ async def test_unavailable_ledger_stops_the_processor(harness: ProcessingHarness
 
 def make_decisions_raise(monkeypatch: pytest.MonkeyPatch, *persons: str) -> None:
     """Make the decisions for these people raise."""
-    original_step = decider.RULES[1].steps[commands.Register]
+    original_step = decider.RULES[limits.NEWEST_RULES][commands.Register]
 
     def step(context: Any, body: Any) -> Any:
         if body.person in persons:
             raise ZeroDivisionError("a defect")
         return original_step(context, body)
 
-    monkeypatch.setitem(decider.RULES[1].steps, commands.Register, step)
+    monkeypatch.setitem(decider.RULES[limits.NEWEST_RULES], commands.Register, step)
 
 
 async def test_a_decision_that_raises_is_tried_alone_and_quarantined(
@@ -170,14 +171,14 @@ async def test_a_decision_that_raises_is_tried_alone_and_quarantined(
     make_decisions_raise(monkeypatch, "bob", "eva")
     await harness.run_until_decided(await harness.processor(), last)
     quarantined = await harness.ledger.quarantined(0)
-    assert quarantined == {3: "ZeroDivisionError: a defect", 6: "ZeroDivisionError: a defect"}
+    assert quarantined == {4: "ZeroDivisionError: a defect", 7: "ZeroDivisionError: a defect"}
     assert await rows_of(harness) == await expected_rows(harness, quarantined)
-    assert [size for (size,) in harness.metrics.calls_to("batch")] == [3, 1, 2, 1], (
+    assert [size for (size,) in harness.metrics.calls_to("batch")] == [4, 1, 2, 1], (
         "records before a failing one form one batch"
     )
     outcomes = {reply.decision.offset: reply.decision.outcome for reply in harness.received_replies}
-    assert outcomes[3] is outcomes[6] is Outcome.QUARANTINED
-    assert outcomes[4] is Outcome.ACCEPTED
+    assert outcomes[4] is outcomes[7] is Outcome.QUARANTINED
+    assert outcomes[5] is Outcome.ACCEPTED
     monkeypatch.undo()
     assert await rows_of(harness) == await expected_rows(harness, quarantined)
 
@@ -187,7 +188,7 @@ async def test_a_decision_that_raises_once_is_not_quarantined(
 ):
     """The record is retried alone on freshly loaded state."""
     _, last = await append_event(harness)
-    original_step = decider.RULES[1].steps[commands.Register]
+    original_step = decider.RULES[limits.NEWEST_RULES][commands.Register]
     raised: list[int] = []
 
     def step(context: Any, body: Any) -> Any:
@@ -196,14 +197,14 @@ async def test_a_decision_that_raises_once_is_not_quarantined(
             raise ZeroDivisionError("a passing defect")
         return original_step(context, body)
 
-    monkeypatch.setitem(decider.RULES[1].steps, commands.Register, step)
+    monkeypatch.setitem(decider.RULES[limits.NEWEST_RULES], commands.Register, step)
     await harness.run_until_decided(await harness.processor(), last)
-    assert raised == [2]
+    assert raised == [3]
     assert await harness.ledger.quarantined(0) == {}
     assert await rows_of(harness) == await expected_rows(harness)
 
 
-@pytest.mark.parametrize("culprit", [0, 3, 6])
+@pytest.mark.parametrize("culprit", [0, 1, 4, 7])
 async def test_rejected_batch_is_bisected_to_the_offending_record(harness: ProcessingHarness, culprit: int):
     _, last = await append_event(harness, 5)
 
@@ -224,6 +225,7 @@ async def test_rejected_batch_is_bisected_to_the_offending_record(harness: Proce
 
 
 async def test_record_with_oversized_texts_is_quarantined_without_them(harness: ProcessingHarness):
+    """The ledger rejects the record's refusal, and a quarantine would store the texts."""
     event = harness.partition.create(event_spec())
     harness.partition.register(event, person="x" * 6_000)
     harness.partition.register(event, person="bob")
@@ -231,15 +233,16 @@ async def test_record_with_oversized_texts_is_quarantined_without_them(harness: 
 
     def reject_long_texts(changes: Changes) -> Exception | None:
         is_too_long = any(len(decision.person or "") > 2_000 for decision in changes.decisions)
-        return Rejected("the row is too large for an index") if is_too_long else None
+        is_refused = any(decision.refusal is Refusal.MALFORMED for decision in changes.decisions)
+        return Rejected("the row is too large for an index") if is_too_long or is_refused else None
 
     harness.ledger.refuse = reject_long_texts
     with captured() as lines:
         await harness.run_until_decided(await harness.processor(), last)
     quarantined = await harness.ledger.quarantined(0)
-    assert quarantined == {2: "stored without its long texts: the row is too large for an index"}
+    assert quarantined == {3: "stored without its long texts: the row is too large for an index"}
     assert await rows_of(harness) == await expected_rows(harness, quarantined)
-    assert [line["offset"] for line in lines if line["message"] == "quarantined"] == [2]
+    assert [line["offset"] for line in lines if line["message"] == "quarantined"] == [3]
     assert [reply.decision.outcome for reply in harness.received_replies[-2:]] == [
         Outcome.QUARANTINED,
         Outcome.ACCEPTED,
@@ -267,7 +270,7 @@ async def test_errors_of_the_environment_quarantine_nothing(
         raise error
 
     with monkeypatch.context() as patch:
-        patch.setitem(decider.RULES[1].steps, commands.Register, step)
+        patch.setitem(decider.RULES[limits.NEWEST_RULES], commands.Register, step)
         with pytest.raises(Unavailable, match=type(error).__name__):
             await (await harness.processor()).run()
     await harness.run_until_decided(await harness.processor("partition/0b"), last)
@@ -294,20 +297,20 @@ async def test_adoption_of_unknown_rules_is_quarantined(harness: ProcessingHarne
     assert list(await harness.ledger.quarantined(0)) == [last - 1]
     head = await harness.ledger.head(0)
     assert head is not None
-    assert head.rules_version == 1
+    assert head.rules_version == limits.NEWEST_RULES
     assert harness.received_replies[-1].decision.outcome is Outcome.ACCEPTED
 
 
 async def test_rules_version_cannot_be_lowered(harness: ProcessingHarness):
     """Otherwise a stray `adopt_rules` could disable the checks of newer rules."""
     partition = harness.partition
-    for version in (3, 3, 2):
+    for version in (limits.NEWEST_RULES, limits.BASE_RULES):
         partition.submit(commands.AdoptRules(version), actor=Actor.SYSTEM)
     await harness.run_until_decided(await harness.processor(), await harness.append_partition_commands())
     assert [reply.decision.refusal for reply in harness.received_replies] == [None, None, Refusal.MALFORMED]
     head = await harness.ledger.head(0)
     assert head is not None
-    assert head.rules_version == 3
+    assert head.rules_version == limits.NEWEST_RULES
 
 
 async def test_garbage_does_not_stop_the_partition(harness: ProcessingHarness):
@@ -484,5 +487,5 @@ async def test_record_without_a_reply_address_gets_no_reply(harness: ProcessingH
     harness.partition.create(event_spec())
     for record in records_of(harness.partition.log):
         await harness.log.append(0, Record(record.value))
-    await harness.run_until_decided(await harness.processor(), upto=1)
+    await harness.run_until_decided(await harness.processor(), upto=2)
     assert harness.received_replies == []

@@ -2,8 +2,8 @@
 
 The relay publishes in order and at least once, and then marks its position in the ledger. It also destroys
 the encryption keys of erased people. `feed.published_seqs` lists the published sequence numbers, and
-`feed.script` injects errors before or after a publication. Creating and opening the event are facts 1 and 2,
-so the default five registrations end at fact 7.
+`feed.script` injects errors before or after a publication. Adopting the rules, and creating and opening the
+event are facts 1 to 3, so the default five registrations end at fact 8.
 """
 
 from __future__ import annotations
@@ -21,9 +21,7 @@ from tests.support.clock import within
 from tests.support.domain.partition import event_spec
 from tests.support.payments.shop import create_held_order, online_shop, start_online_payment
 from tests.support.processing.harness import ProcessingHarness
-from tests.support.rules_versions import VERSION_4
 from veltrix.domain import commands, limits
-from veltrix.domain.commands import Actor
 from veltrix.domain.orders.registration import EncryptedPayload
 from veltrix.domain.values import replace
 from veltrix.ports.errors import Fenced, OutcomeUnknown, Unavailable
@@ -42,7 +40,7 @@ def _no_backoff(monkeypatch: pytest.MonkeyPatch) -> None:
 
 async def decide_registrations(harness: ProcessingHarness, registrations: int = 5) -> Processor:
     """Decide some registrations and return the processor, whose relay has not run yet."""
-    start = len(harness.partition.log)
+    start = len(harness.partition.log) if harness.partition.state.events else 0
     if not start:
         harness.partition.create(event_spec(1_000))
     [event] = harness.partition.state.events
@@ -72,9 +70,9 @@ async def test_facts_are_published_in_order_and_the_position_is_stored():
     harness = ProcessingHarness()
     processor = await decide_registrations(harness)
     await drain(processor.relay)
-    assert harness.feed.published_seqs == list(range(1, 8))
-    assert harness.feed.offsets[-1] == 7
-    assert await relayed_seq(harness) == 7
+    assert harness.feed.published_seqs == list(range(1, 9))
+    assert harness.feed.offsets[-1] == 8
+    assert await relayed_seq(harness) == 8
 
 
 @given(script=st.lists(st.sampled_from([None, "before", "after"]), max_size=12), marks=st.integers(0, 3))
@@ -85,8 +83,8 @@ async def test_no_fact_is_skipped_if_publishing_or_marking_fails(script: list[st
     harness.ledger.mark_errors.extend([OutcomeUnknown("broken")] * marks)
     await drain(processor.relay)
     unique_seqs = list(dict.fromkeys(harness.feed.published_seqs))
-    assert unique_seqs == list(range(1, 8))
-    assert await relayed_seq(harness) == 7
+    assert unique_seqs == list(range(1, 9))
+    assert await relayed_seq(harness) == 8
 
 
 async def test_position_advances_only_after_the_feed_acknowledges():
@@ -103,7 +101,7 @@ async def test_position_advances_only_after_the_feed_acknowledges():
     harness.feed.publish = recording_publish  # type: ignore[assignment, method-assign] # test spy
     await drain(processor.relay)
     assert positions == [0] * 6
-    assert await relayed_seq(harness) == 7
+    assert await relayed_seq(harness) == 8
 
 
 async def test_successor_publishes_the_remaining_facts():
@@ -112,7 +110,7 @@ async def test_successor_publishes_the_remaining_facts():
     await harness.coordinator.release(first.grant)
     second = await decide_registrations(harness, 2)
     await drain(second.relay)
-    assert harness.feed.published_seqs == list(range(1, 10))
+    assert harness.feed.published_seqs == list(range(1, 11))
 
 
 async def test_relay_with_an_old_term_raises_fenced():
@@ -134,14 +132,14 @@ async def test_more_facts_than_fit_in_memory_are_read_from_the_ledger(monkeypatc
     harness = ProcessingHarness()
     processor = await decide_registrations(harness, 20)
     await drain(processor.relay)
-    assert harness.feed.published_seqs == list(range(1, 23))
+    assert harness.feed.published_seqs == list(range(1, 24))
 
 
 @pytest.mark.parametrize(("times_max", "expected"), [(10, [0, 10, 20]), (2, [0, 20, 20])])
 async def test_ledger_stores_a_bounded_number_of_publication_times(
     monkeypatch: pytest.MonkeyPatch, times_max: int, expected: list[int]
 ):
-    """Three pages, ending at facts 3, 6 and 7, are published 10 ms apart.
+    """Three pages, ending at facts 3, 6 and 8, are published 10 ms apart.
 
     With room for only two times, the last two pages share one. A fact that is republished after a failed mark
     keeps its first publication time.
@@ -169,8 +167,8 @@ async def test_ledger_stores_a_bounded_number_of_publication_times(
     harness.feed.publish = publish_slowly  # type: ignore[assignment, method-assign] # test stub
     harness.ledger.relayed = restart_and_fail  # type: ignore[assignment, method-assign] # test stub
     await drain(processor.relay)
-    assert harness.feed.published_seqs == [*range(1, 8), *range(1, 8)]
-    times = [(await harness.ledger.times(0, 0, seq))[1] for seq in (3, 6, 7)]
+    assert harness.feed.published_seqs == [*range(1, 9), *range(1, 9)]
+    times = [(await harness.ledger.times(0, 0, seq))[1] for seq in (3, 6, 8)]
     assert times == [began_ms + offset_ms for offset_ms in expected]
 
 
@@ -182,7 +180,7 @@ async def test_facts_without_an_acknowledged_commit_are_not_published():
     assert head is not None
     processor.relay.resume(replace(head, next_seq=head.next_seq - 2))
     await drain(processor.relay)
-    assert harness.feed.published_seqs == list(range(1, 6))
+    assert harness.feed.published_seqs == list(range(1, 7))
 
 
 async def test_taking_over_again_publishes_from_the_ledgers_position():
@@ -194,7 +192,7 @@ async def test_taking_over_again_publishes_from_the_ledgers_position():
     await drain(processor.relay)
     processor.relay.resume(replace(head, relayed_seq=3))
     await drain(processor.relay)
-    assert harness.feed.published_seqs == [*range(1, 8), *range(4, 8)]
+    assert harness.feed.published_seqs == [*range(1, 9), *range(4, 9)]
 
 
 async def test_decisions_without_facts_move_the_offset_too():
@@ -205,7 +203,7 @@ async def test_decisions_without_facts_move_the_offset_too():
     relaying = asyncio.create_task(processor.relay.run())
     await harness.metrics.until(lambda: bool(harness.metrics.calls_to("published")))
     harness.feed.script.append(("before", BROKER_DOWN))
-    duplicate_offset = await harness.append(harness.partition.log[2][0])
+    duplicate_offset = await harness.append(harness.partition.log[3][0])
     processor.stopping = False
     await harness.run_until_decided(processor, duplicate_offset)
     processor.relay.stop()
@@ -225,7 +223,7 @@ async def keys_left_after_erasure(
     keys = iter([key_id for key_id, _ in reserved])
     event = harness.partition.create(event_spec(one_per_email=True))
     for person in ("ann", "bob", "ann", "ann"):
-        if person == "ann" and len(harness.partition.log) == 5:
+        if person == "ann" and len(harness.partition.log) == 6:
             harness.partition.submit(commands.ErasePerson("ann"), event)
         harness.partition.register(event, person=person)
         envelope, append_ms = harness.partition.log[-1]
@@ -266,7 +264,7 @@ async def test_erasure_is_published_only_after_the_vault_recovers():
         async def destroy(key_ids: Any) -> None:
             if failures_left[0]:
                 failures_left[0] -= 1
-                assert all(seq < 6 for seq in harness.feed.published_seqs), (
+                assert all(seq < 7 for seq in harness.feed.published_seqs), (
                     "published before the keys were destroyed"
                 )
                 raise Unavailable("the vault is away")
@@ -275,7 +273,7 @@ async def test_erasure_is_published_only_after_the_vault_recovers():
         harness.vault.destroy = destroy  # type: ignore[method-assign] # test stub
 
     assert set(await keys_left_after_erasure(harness, fail_three_times)) == {"key 1", "key 3", "key 4"}
-    assert list(dict.fromkeys(harness.feed.published_seqs)) == list(range(1, 8))
+    assert list(dict.fromkeys(harness.feed.published_seqs)) == list(range(1, 9))
 
 
 async def test_an_opened_payment_is_published_without_reading_keys(monkeypatch):
@@ -320,11 +318,10 @@ async def test_a_late_change_keeps_its_key_unless_its_person_was_erased(erased_f
 async def test_guests_late_change_is_erased_with_the_guest_but_not_with_the_contact(erased: str):
     """Ann registers herself and her guest Gina.
 
-    From rules version 4, a guest's data has its own key. Gina's answers change after the erasure.
+    A guest's data has its own key. Gina's answers change after the erasure.
     """
     harness = ProcessingHarness()
     (contact, _), (old_key, _), (new_key, _) = await harness.vault.reserve(3)
-    harness.partition.submit(commands.AdoptRules(VERSION_4), actor=Actor.SYSTEM)
     event = harness.partition.create(event_spec())
     envelope = harness.partition.envelope(commands.OpenEvent(), event)
     payloads = [
@@ -355,7 +352,6 @@ async def test_a_guest_who_is_registered_again_after_an_erasure_keeps_a_change()
     """The erasure concerns only the data that existed then."""
     harness = ProcessingHarness()
     erased, *kept = [key_id for key_id, _ in await harness.vault.reserve(4)]
-    harness.partition.submit(commands.AdoptRules(VERSION_4), actor=Actor.SYSTEM)
     event = harness.partition.create(event_spec())
     harness.partition.submit(commands.AttributeKey("gina", erased, whole=True), event)
     harness.partition.submit(commands.ErasePerson("gina"), event)

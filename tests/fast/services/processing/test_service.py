@@ -5,8 +5,8 @@ the resulting facts to the feed. A "grant" is the coordinator's permission to ow
 fences off earlier owners.
 
 The in-memory harness records metrics in `metrics` and published sequence numbers in `feed.published_seqs`.
-Creating and opening the event are two facts, so n registrations give n + 2. Even a `garbage` record gets a
-decision and a reply.
+Adopting the rules, and creating and opening the event are three facts, so n registrations give n + 3. Even a
+`garbage` record gets a decision and a reply.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ async def stop_promptly(service: ProcessingService) -> None:
 
 async def append_registrations(harness: ProcessingHarness, registrations: int = 3) -> int:
     """Append registrations to the log, creating the event on first use. Return the last offset."""
-    start = len(harness.partition.log)
+    start = len(harness.partition.log) if harness.partition.state.events else 0
     if not start:
         harness.partition.create(event_spec(1_000))
     [event] = harness.partition.state.events
@@ -66,9 +66,9 @@ async def test_service_decides_publishes_and_replies_on_every_partition():
     assert service.ready, "every partition is owned here"
     last = await append_registrations(harness)
     await harness.wait_until_decided(last)
-    await harness.metrics.until(lambda: len(harness.feed.published_seqs) == 5)
+    await harness.metrics.until(lambda: len(harness.feed.published_seqs) == 6)
     await stop_promptly(service)
-    assert len(harness.received_replies) == 3 + 5  # the garbage records and the event's commands
+    assert len(harness.received_replies) == 3 + 6  # the garbage records and the test's commands
     assert harness.cluster.owners == {}
 
 
@@ -78,10 +78,10 @@ async def test_stop_publishes_all_decided_facts():
     await service.start()
     await harness.wait_until_decided(await append_registrations(harness, 50))
     await stop_promptly(service)
-    assert harness.feed.published_seqs == list(range(1, 53))
+    assert harness.feed.published_seqs == list(range(1, 54))
     head = await harness.ledger.head(0)
     assert head is not None
-    assert head.relayed_seq == 52  # the ledger remembers the last published fact
+    assert head.relayed_seq == 53  # the ledger remembers the last published fact
 
 
 async def test_stop_interrupts_an_idle_read(monkeypatch: pytest.MonkeyPatch):
@@ -179,7 +179,7 @@ async def test_standby_stops_promptly_or_takes_over_when_the_owner_leaves():
     await harness.wait_until_decided(await append_registrations(harness))
     assert standby.ready
     await stop_promptly(standby)
-    assert harness.feed.published_seqs == list(range(1, 9))
+    assert harness.feed.published_seqs == list(range(1, 10))
 
 
 async def test_fenced_service_reacquires_the_partition():
@@ -195,7 +195,7 @@ async def test_fenced_service_reacquires_the_partition():
     await harness.wait_until_decided(last)
     await stop_promptly(service)
     assert harness.metrics.calls_to("fenced") == [(0,)]
-    assert list(dict.fromkeys(harness.feed.published_seqs)) == list(range(1, 9))
+    assert list(dict.fromkeys(harness.feed.published_seqs)) == list(range(1, 10))
 
 
 @pytest.mark.parametrize(
@@ -214,7 +214,7 @@ async def test_every_command_is_decided_once_despite_commit_errors(error: Except
     await stop_promptly(service)
     decisions = harness.ledger._tables.partitions[0].decisions
     assert [decision.offset for decision in decisions] == list(range(last + 1))
-    assert list(dict.fromkeys(harness.feed.published_seqs)) == list(range(1, 9))
+    assert list(dict.fromkeys(harness.feed.published_seqs)) == list(range(1, 10))
     assert service.failed == {}
 
 
@@ -340,9 +340,9 @@ async def test_relay_crash_makes_the_service_reacquire_the_partition():
     harness.feed.script.append(("before", ZeroDivisionError("a defect")))
     await service.start()
     await harness.wait_until_decided(await append_registrations(harness))
-    await harness.metrics.until(lambda: len(harness.feed.published_seqs) == 5)
+    await harness.metrics.until(lambda: len(harness.feed.published_seqs) == 6)
     await stop_promptly(service)
-    assert harness.feed.published_seqs == list(range(1, 6))
+    assert harness.feed.published_seqs == list(range(1, 7))
     assert harness.metrics.calls_to("owned").count((0, True)) == 2
 
 
@@ -360,7 +360,7 @@ async def test_owner_that_cannot_publish_releases_the_partition():
     await harness.wait_until_decided(await append_registrations(harness))
     await harness.metrics.until(lambda: harness.metrics.calls_to("owned").count((0, False)) >= 2)
     harness.feed.publish = original  # type: ignore[method-assign] # undo the stub
-    await harness.metrics.until(lambda: len(harness.feed.published_seqs) == 5)
+    await harness.metrics.until(lambda: len(harness.feed.published_seqs) == 6)
     await stop_promptly(service)
 
 
@@ -479,7 +479,7 @@ async def test_service_stops_cleanly_after_its_ticker_crashed(monkeypatch: pytes
     await dead.wait()
     await harness.wait_until_decided(await append_registrations(harness))
     await stop_promptly(service)
-    assert harness.feed.published_seqs == list(range(1, 6))
+    assert harness.feed.published_seqs == list(range(1, 7))
 
 
 async def test_drained_waits_for_the_end_of_the_log():

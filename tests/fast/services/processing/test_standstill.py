@@ -40,7 +40,7 @@ class WatchHarness:
 
 
 async def harness_with_pending_records() -> WatchHarness:
-    """Return a harness whose log has two undecided records."""
+    """Return a harness whose log has three undecided records."""
     harness = WatchHarness()
     harness.processing.partition.create(event_spec())
     await harness.processing.append_partition_commands()
@@ -76,7 +76,7 @@ async def test_report_is_cleared_once_the_partition_advances():
 async def test_idle_partition_is_not_reported_after_a_transient_failure():
     harness = await harness_with_pending_records()
     harness.watch.record_failure(0, Unavailable("a failover"))
-    await harness.processing.run_until_decided(await harness.processing.processor(), 1)
+    await harness.processing.run_until_decided(await harness.processing.processor(), 2)
     assert await harness.check_after(0, STANDSTILL_MS, STANDSTILL_MS) == {}
 
 

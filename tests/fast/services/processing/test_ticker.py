@@ -2,8 +2,8 @@
 
 Its commands expire holds (temporary seat reservations), end events, trigger reminders and adopt a new version
 of the decision rules. `tick()` returns how many were due, not counting adoptions. The ticker decides nothing
-itself: `decide(harness, n)` processes the log up to offset n. Creating and opening an event takes offsets 0
-and 1.
+itself: `decide(harness, n)` processes the log up to offset n. Offset 0 adopts the rules, and offsets 1 and 2
+create and open an event.
 """
 
 from __future__ import annotations
@@ -16,16 +16,19 @@ import pytest
 from tests.support.domain.partition import Partition, event_spec, make_ticket_type
 from tests.support.domain.random_commands import UNTIL_EVENT_END_S
 from tests.support.failing_database import FailingDatabase
+from tests.support.platform import running_platform
 from tests.support.processing.harness import ProcessingHarness
 from tests.support.processing.ticker import decide, status
 from veltrix.domain import commands
 from veltrix.domain.events.event import BankTransfer, EventStatus, Holds, PaymentTerms, PoolSpec, Waitlist
-from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.facts import FactKind
+from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
 from veltrix.domain.orders.registration import AddOnStatus, RegistrationStatus
 from veltrix.domain.values import replace
-from veltrix.formats.encoding.wire import decode_command
+from veltrix.formats.encoding.wire import decode_command, decode_fact, encode_command
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.ledger import DueItem
+from veltrix.ports.log import Record
 
 
 async def create_hold(harness: ProcessingHarness, people: int = 2) -> tuple[str, list[str]]:
@@ -65,7 +68,7 @@ async def test_event_is_ended_once_after_its_end_time():
     await decide(harness, await harness.append_partition_commands())
     harness.clock.ms += UNTIL_EVENT_END_S * 1000 + 1
     assert await harness.ticker().tick() == 1
-    await decide(harness, 2)
+    await decide(harness, 3)
     view = await harness.ledger.event(event)
     assert view is not None
     assert view.event.status is EventStatus.ENDED
@@ -84,11 +87,10 @@ async def test_each_reminder_is_triggered_once_when_due():
     harness = ProcessingHarness()
     event = harness.partition.create(event_spec(reminders=(24, 1)))
     await decide(harness, await harness.append_partition_commands())
-    ticker = harness.ticker(NEWEST_RULES)
+    ticker = harness.ticker()
     starts_ms = event_spec().starts_ms()
     harness.clock.ms = starts_ms - 24 * 3_600_000
     assert await ticker.tick() == 0, "the time must have passed"
-    await decide(harness, 2)
     harness.clock.ms += 1
     assert await ticker.tick() == 1
     await decide(harness, 3)
@@ -96,7 +98,7 @@ async def test_each_reminder_is_triggered_once_when_due():
     harness.clock.ms = starts_ms - 3_600_000 + 1
     assert await ticker.tick() == 1
     await decide(harness, 4)
-    assert await kinds_from(harness, 2) == ["adopt_rules", "remind", "remind"]
+    assert await kinds_from(harness, 3) == ["remind", "remind"]
     reminded = [
         entry
         for entry in await harness.ledger.facts(partition=0, after_seq=0, limit=10)
@@ -108,15 +110,70 @@ async def test_each_reminder_is_triggered_once_when_due():
     assert await status_of_event(harness, event) is EventStatus.OPEN
 
 
+async def stored_versions(harness: ProcessingHarness, partition: int = 0) -> list[tuple[str, int, list[int]]]:
+    """Return each decision's kind, its rules version, and the versions that its facts adopt."""
+    facts = await harness.ledger.facts(partition, after_seq=0, limit=100)
+    adoptions = [entry for entry in facts if entry.fact.kind is FactKind.RULES_ADOPTED]
+    return [
+        (
+            decision.kind,
+            decision.rules_version,
+            [entry.fact.rules_version for entry in adoptions if entry.offset == decision.offset],
+        )
+        for decision, _ in await harness.ledger.decisions(partition, 0, 100)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("pin", "known_by_all", "expected"),
+    [
+        pytest.param(NEWEST_RULES, NEWEST_RULES, NEWEST_RULES, id="no pin"),
+        pytest.param(BASE_RULES, NEWEST_RULES, BASE_RULES, id="pinned"),
+        pytest.param(NEWEST_RULES, BASE_RULES, BASE_RULES, id="beside the previous release"),
+    ],
+)
+async def test_first_decision_of_a_new_partition_records_its_rules(pin, known_by_all, expected):
+    harness = ProcessingHarness(partitions=2)
+    harness.cluster.rules_known = known_by_all
+    service = harness.service(rules_version=pin)
+    await service.start()
+    await harness.metrics.until(lambda: len(harness.metrics.calls_to("ticked")) >= 3)
+    await service.stop()
+    for partition in range(2):
+        assert await stored_versions(harness, partition) == [("adopt_rules", expected, [expected])]
+
+
+async def test_sealed_partition_is_lifted_by_its_undecided_commands_and_then_adopts_the_newest_rules():
+    """The snapshot's history ends under rules 14. Two commands are appended before the update."""
+    async with running_platform(snapshot="vat/intact-14", deciding=False) as platform:
+        end = (await platform.ledger.head(0)).next_offset
+        sender = Partition(now_ms=platform.clock.now_ms())
+        for body in (commands.CloseEvent(), commands.OpenEvent()):
+            envelope = sender.envelope(body, platform.recorded["event"], organizer="acme")
+            await platform.log.append(0, Record(encode_command(envelope)))
+        await platform.start_processing()
+        await platform.wait_for_rules_adoption()
+        stored = await platform.ledger.decisions(0, end - 1, 4)
+    last_sealed, *decided = [
+        (decision.rules_version, [decode_fact(fact).fact for fact in facts]) for decision, facts in stored
+    ]
+    assert last_sealed[0] < BASE_RULES
+    assert [(version, [fact.rules_version or fact.kind for fact in facts]) for version, facts in decided] == [
+        (BASE_RULES, [BASE_RULES, FactKind.EVENT_CLOSED]),
+        (BASE_RULES, [FactKind.EVENT_OPENED]),
+        (BASE_RULES, [NEWEST_RULES]),
+    ]
+
+
 async def test_new_rules_are_adopted_once():
     """The command is not repeated while it is undecided, nor by another ticker afterwards."""
     harness = ProcessingHarness()
-    ticker = harness.ticker(NEWEST_RULES)
+    ticker = harness.ticker()
     for _ in range(2):
         assert await ticker.tick() == 0
     assert await kinds_from(harness, 0) == ["adopt_rules"]
     await decide(harness, 0)
-    for next_ticker in (ticker, harness.ticker(NEWEST_RULES)):
+    for next_ticker in (ticker, harness.ticker()):
         await next_ticker.tick()
     assert await kinds_from(harness, 1) == []
     head = await harness.ledger.head(0)
@@ -127,18 +184,18 @@ async def test_new_rules_are_adopted_once():
 @pytest.mark.parametrize("held_back_by", ["an operator", "an older process"])
 async def test_rules_are_not_adopted_before_every_process_knows_them(held_back_by: str):
     harness = ProcessingHarness()
-    ticker = harness.ticker(NEWEST_RULES)
+    ticker = harness.ticker()
     if held_back_by == "an operator":
-        ticker.rules_version = NEWEST_RULES - 1
+        ticker.rules_version = BASE_RULES
     else:
-        harness.cluster.rules_known = NEWEST_RULES - 1
+        harness.cluster.rules_known = BASE_RULES
     await ticker.tick()
     await decide(harness, 0)
     await ticker.tick()
     assert await kinds_from(harness, 1) == []
     head = await harness.ledger.head(0)
     assert head is not None
-    assert head.rules_version == NEWEST_RULES - 1
+    assert head.rules_version == BASE_RULES
     ticker.rules_version = harness.cluster.rules_known = NEWEST_RULES
     await ticker.tick()
     assert await kinds_from(harness, 1) == ["adopt_rules"]
@@ -147,8 +204,8 @@ async def test_rules_are_not_adopted_before_every_process_knows_them(held_back_b
 async def test_rules_are_adopted_again_after_an_older_process_was_there():
     """The older process may have quarantined the first command because it did not know the rules."""
     harness = ProcessingHarness()
-    ticker = harness.ticker(NEWEST_RULES)
-    for known in (NEWEST_RULES, NEWEST_RULES - 1, NEWEST_RULES):
+    ticker = harness.ticker()
+    for known in (NEWEST_RULES, BASE_RULES, NEWEST_RULES):
         harness.cluster.rules_known = known
         await ticker.tick()
         harness.clock.ms += 1_000
@@ -158,14 +215,13 @@ async def test_rules_are_adopted_again_after_an_older_process_was_there():
 async def test_hold_expires_when_its_event_ends_earlier_than_planned():
     harness = ProcessingHarness()
     spec = event_spec(holds=Holds(60 * 24 * 3600))
-    harness.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=commands.Actor.SYSTEM)
     event = harness.partition.create(spec)
     ann = harness.partition.registered(event)
     earlier = replace(spec, starts_local="2027-01-16T10:00", ends_local="2027-01-16T18:00")
     harness.partition.submit(commands.ChangeEvent(earlier, harness.partition.event(event).version), event)
     last = await harness.append_partition_commands()
     await decide(harness, last)
-    ticker = harness.ticker(NEWEST_RULES)
+    ticker = harness.ticker()
     harness.clock.ms = earlier.ends_ms()
     assert await ticker.tick() == 0
     harness.clock.ms += 1
@@ -180,7 +236,6 @@ async def test_unpaid_addon_expires_without_affecting_its_registration():
     unpaid days.
     """
     harness = ProcessingHarness()
-    harness.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=commands.Actor.SYSTEM)
     spec = event_spec(
         pools=(PoolSpec("main", capacity=5), PoolSpec("dinner", capacity=1)),
         ticket_types=(
@@ -198,7 +253,7 @@ async def test_unpaid_addon_expires_without_affecting_its_registration():
     last = await harness.append_partition_commands()
     await decide(harness, last)
     harness.clock.ms += 7 * 24 * 3_600_000 + 1
-    assert await harness.ticker(NEWEST_RULES).tick() == 1
+    assert await harness.ticker().tick() == 1
     await decide(harness, last + 1)
     stored = [await harness.ledger.registration(registration_id) for registration_id in people]
     assert [registration and registration.status for registration in stored] == [
@@ -216,7 +271,7 @@ async def test_lagging_partition_is_skipped(monkeypatch: pytest.MonkeyPatch):
     harness.clock.ms += 60_001
     for _ in range(4):
         harness.partition.register(event)
-    last = await harness.append_partition_commands(4)
+    last = await harness.append_partition_commands(5)
     assert await harness.ticker().tick() == 0
     await decide(harness, last)
     assert await harness.ticker().tick() == 1
@@ -238,11 +293,11 @@ async def test_repeated_tick_reuses_the_command_id_only_within_one_second():
     await harness.ticker().tick()
     envelopes = [
         decode_command(record.value)
-        for record in await harness.log.read(partition=0, offset=4, max_records=10, wait_s=0)
+        for record in await harness.log.read(partition=0, offset=5, max_records=10, wait_s=0)
     ]
     assert [command.kind for command in envelopes] == ["expire_hold"] * 3
     assert envelopes[0].id == envelopes[1].id != envelopes[2].id
-    await decide(harness, 6)
+    await decide(harness, 7)
     assert harness.metrics.calls_to("decided")[-3:] == [
         ("expire_hold", "accepted", ""),
         ("expire_hold", "duplicate", ""),
@@ -256,7 +311,7 @@ async def test_due_commands_are_appended_concurrently(monkeypatch: pytest.Monkey
     await create_hold(harness)
     dues = [DueItem("org_1", "evt_1", f"reg_{n}", 1, 1) for n in range(5)]
 
-    async def due(*_: object, **__: object) -> list[DueItem]:
+    async def due(*_: object) -> list[DueItem]:
         return dues
 
     monkeypatch.setattr(harness.ledger, "due", due)
@@ -287,10 +342,10 @@ async def test_failed_rounds_are_counted_by_cause_and_ticking_continues(monkeypa
     ]
     original = harness.ledger.due
 
-    async def due(partition: int, before_ms: int, limit: int, **filters: bool) -> list[DueItem]:
+    async def due(partition: int, before_ms: int, limit: int) -> list[DueItem]:
         if errors:
             raise errors.pop(0)
-        return await original(partition, before_ms, limit, **filters)
+        return await original(partition, before_ms, limit)
 
     monkeypatch.setattr(harness.ledger, "due", due)
     ticker = harness.ticker()
@@ -311,7 +366,7 @@ async def test_failing_partition_does_not_block_the_others(monkeypatch: pytest.M
     harness = ProcessingHarness(partitions=3)
     queried: list[int] = []
 
-    async def due(partition: int, *_: object, **__: object) -> list[DueItem]:
+    async def due(partition: int, *_: object) -> list[DueItem]:
         queried.append(partition)
         if partition == 0:
             raise Unavailable("no leader")
@@ -335,7 +390,7 @@ async def test_only_partitions_with_due_work_are_queried(monkeypatch: pytest.Mon
 async def test_round_duration_covers_all_partitions(monkeypatch: pytest.MonkeyPatch):
     harness = ProcessingHarness(partitions=2)
 
-    async def due(*_: object, **__: object) -> list[DueItem]:
+    async def due(*_: object) -> list[DueItem]:
         harness.clock.ms += 250
         return []
 
@@ -364,7 +419,7 @@ async def test_second_ticker_takes_over_when_the_first_stops():
 async def test_ticker_cut_off_from_the_ledger_releases_its_grant(monkeypatch: pytest.MonkeyPatch):
     harness = ProcessingHarness()
 
-    async def failing_due(*_: object, **__: object) -> list[int]:
+    async def failing_due(*_: object) -> list[int]:
         harness.clock.ms += 5_000
         raise Unavailable("no primary")
 
@@ -392,12 +447,11 @@ async def test_sweep_destroys_only_the_keys_of_old_refusals(monkeypatch: pytest.
     key.
     """
     harness = ProcessingHarness()
-    partition = Partition()
+    partition = harness.partition
     event = partition.create(event_spec(one_per_email=True))
     reserved = await harness.vault.reserve(3)
-    harness.partition = partition
     for (key_id, _), person in zip(reserved, ("ann", "ann", "ann"), strict=True):
-        if len(partition.log) == 4:
+        if len(partition.log) == 5:
             partition.advance_time(20 * 24 * 3600)
         partition.register(event, person=person)
         envelope, append_ms = partition.log[-1]
@@ -407,7 +461,7 @@ async def test_sweep_destroys_only_the_keys_of_old_refusals(monkeypatch: pytest.
     for envelope, append_ms in partition.log:
         harness.clock.ms = append_ms
         await harness.append(envelope)
-    await decide(harness, 4)
+    await decide(harness, 5)
     harness.clock.ms = partition.now_ms + 11 * 24 * 3600 * 1000
     ticker = harness.ticker()
     await ticker.tick()

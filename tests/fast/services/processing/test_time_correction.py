@@ -13,11 +13,9 @@ from tests.support.domain.partition import NOW_MS, event_spec
 from tests.support.manual_clock import ManualClock
 from tests.support.processing.harness import ProcessingHarness
 from tests.support.processing.ticker import decide, status
-from veltrix.domain import commands, limits
-from veltrix.domain.commands import Actor
+from veltrix.domain import limits
 from veltrix.domain.events.event import Holds
 from veltrix.domain.orders.registration import RegistrationStatus
-from veltrix.domain.rules_versions import Since
 from veltrix.formats.encoding.wire import decode_command
 from veltrix.services.processing.ticker import Ticker
 
@@ -41,12 +39,6 @@ async def kinds(harness: ProcessingHarness, after: int = -1) -> list[str]:
     """Return the kinds of the commands in the log after an offset."""
     records = await harness.log.read(partition=0, offset=after + 1, max_records=100, wait_s=0)
     return [decode_command(record.value).kind for record in records]
-
-
-async def ticker_under_rules(harness: ProcessingHarness, version: int = Since.TIME_CORRECTION) -> Ticker:
-    """Adopt a rules version and return a ticker for it."""
-    harness.partition.submit(commands.AdoptRules(version), actor=Actor.SYSTEM)
-    return harness.ticker(version)
 
 
 async def tick_for(harness: ProcessingHarness, ticker: Ticker, seconds: float) -> None:
@@ -78,7 +70,7 @@ async def deadline_ms(harness: ProcessingHarness, registration: str) -> int:
 
 async def test_log_time_and_hold_deadline_follow_a_corrected_clock():
     harness = ProcessingHarness()
-    ticker = await ticker_under_rules(harness)
+    ticker = harness.ticker()
     ann, last = await create_skewed_hold(harness)
     await tick_for(harness, ticker, 60)
     harness.clock.wrong_ms = 0
@@ -96,27 +88,17 @@ async def test_log_time_and_hold_deadline_follow_a_corrected_clock():
 async def test_hold_keeps_its_remaining_time_if_the_clock_is_fixed_during_downtime():
     """The hold's real age is unknown, so it keeps the time that remained at the last command."""
     harness = ProcessingHarness()
-    await ticker_under_rules(harness)
     ann, _ = await create_skewed_hold(harness)
     harness.clock.wrong_ms = 0
     harness.clock.ms += 3_600_000
-    await tick_for(harness, harness.ticker(Since.TIME_CORRECTION), 10)
+    await tick_for(harness, harness.ticker(), 10)
     left_ms = await deadline_ms(harness, ann) - harness.clock.ms
     assert 580_000 <= left_ms <= 600_000
 
 
-async def test_time_is_not_corrected_under_older_rules():
-    harness = ProcessingHarness()
-    ticker = await ticker_under_rules(harness, Since.TIME_CORRECTION - 1)
-    _, last = await create_skewed_hold(harness)
-    harness.clock.wrong_ms = 0
-    await tick_for(harness, ticker, 10)
-    assert await kinds(harness, last) == []
-
-
 async def test_correction_is_not_repeated_while_undecided():
     harness = ProcessingHarness()
-    ticker = await ticker_under_rules(harness)
+    ticker = harness.ticker()
     _, last = await create_skewed_hold(harness)
     harness.clock.wrong_ms = 0
     for _ in range(100):
@@ -128,7 +110,7 @@ async def test_correction_is_not_repeated_while_undecided():
 @pytest.mark.parametrize("skew_ms", [DAY_MS, -DAY_MS])
 async def test_log_time_stays_correct_if_the_logs_clock_is_wrong(skew_ms: int):
     harness = ProcessingHarness()
-    ticker = await ticker_under_rules(harness)
+    ticker = harness.ticker()
     last = await harness.append_partition_commands()
     await decide(harness, last)
     harness.log._clock = SkewedClock(harness.clock, skew_ms)
@@ -149,7 +131,7 @@ async def test_a_ticker_with_a_wrong_clock_is_overruled(skew_ms: int):
     The ticker retries at most once a minute.
     """
     harness = ProcessingHarness()
-    ticker = await ticker_under_rules(harness)
+    ticker = harness.ticker()
     last = await harness.append_partition_commands()
     await decide(harness, last)
     ticker._time_correction.clock = SkewedClock(harness.clock, skew_ms)

@@ -277,7 +277,7 @@ async def test_extreme_values_in_all_fields_are_decided(
 
 async def test_skipping_a_record_quarantines_it_and_fences_the_owner(open_ledger: Opener, tmp_path: Path):
     clock = ManualClock()
-    records = SampleLog(rules=1).records
+    records = SampleLog(NEWEST_RULES).records
     log = MemoryLog(clock=clock)
     for value in records:
         await log.append(0, Record(value))
@@ -315,11 +315,11 @@ async def test_skipping_a_record_quarantines_it_and_fences_the_owner(open_ledger
         await ledger.close()
 
 
-@pytest.mark.parametrize("rules", [1, NEWEST_RULES])
+@pytest.mark.parametrize("rules", sorted(RULES))
 async def test_oversized_person_id_does_not_halt_the_partition(
     open_ledger: Opener, tmp_path: Path, rules: int
 ):
-    """PostgreSQL cannot index 6,000 letters. The newest rules refuse them; older ones may quarantine."""
+    """PostgreSQL cannot index 6,000 letters."""
     sample_log = SampleLog(rules)
     record = json.dumps(
         replace_value_at(sample_log.command("register"), ("body", "person"), letters(6_000))
@@ -330,10 +330,7 @@ async def test_oversized_person_id_does_not_halt_the_partition(
         await process_and_verify(ledger, clock, [*sample_log.records, record, *sample_log.final_records()])
         decision, _ = await ledger.decision(command_id(["register/0"])) or (None, None)
         assert decision is not None
-        if rules == NEWEST_RULES:
-            assert decision.refusal is Refusal.MALFORMED
-            assert decision.detail == "body.person has 6000 characters; at most 500 are accepted"
-        else:
-            assert decision.refusal in (None, Refusal.QUARANTINED)
+        assert decision.refusal is Refusal.MALFORMED
+        assert decision.detail == "body.person has 6000 characters; at most 500 are accepted"
     finally:
         await ledger.close()

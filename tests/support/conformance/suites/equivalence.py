@@ -22,9 +22,9 @@ from tests.support.conformance.batches import LOG, TERM, in_batches, ledger_rows
 from tests.support.domain.partition import Partition
 from tests.support.domain.random_commands import CommandGenerator, any_intent, any_spec
 from tests.support.manual_clock import ManualClock
+from tests.support.processing.replaying import started_partition
 from veltrix.domain import limits
-from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, OpenEvent
-from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.commands import CreateEvent, Envelope, OpenEvent
 from veltrix.domain.orders.registration import PaymentState, RegistrationStatus
 from veltrix.domain.state import PartitionState, RequiredKeys, collect_needs
 from veltrix.ports.event_query import EventOrder, EventQuery
@@ -39,9 +39,8 @@ NO_SYNC_OPTIONS = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need 
 
 def random_partition(random: Random, length: int) -> Partition:
     """Return a partition with two open events and up to `length` random commands."""
-    partition = Partition()
+    partition = started_partition()
     generator = CommandGenerator(partition, [])
-    partition.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     for slug in ("first", "second"):
         judgement = partition.judge(
             partition.envelope(CreateEvent(any_spec(random, slug, partition.state.rules_version), "key_hash"))
@@ -59,7 +58,9 @@ def random_partition(random: Random, length: int) -> Partition:
 async def replay(ledger: LedgerAdapter, batches: list[list[LogRecord]], events_cached: int) -> None:
     """Process the batches and commit the results. A command that changes an event starts a new batch."""
     head = await ledger.take_over(0, TERM, "me", LOG)
-    state = PartitionState(0, next_offset=head.next_offset, next_seq=head.next_seq)
+    state = PartitionState(
+        0, next_offset=head.next_offset, rules_version=head.rules_version, next_seq=head.next_seq
+    )
     for batch in batches:
         remaining = batch
         while remaining:

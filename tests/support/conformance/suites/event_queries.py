@@ -7,7 +7,7 @@ import pytest
 from tests.support.conformance.batches import new_partition_owner
 from tests.support.domain.partition import event_spec, text
 from veltrix.domain import limits
-from veltrix.domain.commands import AdoptRules, CancelEvent, ChangeEvent, CreateEvent, DeleteEvent
+from veltrix.domain.commands import CancelEvent, ChangeEvent, CreateEvent, DeleteEvent
 from veltrix.domain.events.event import (
     BankTransfer,
     Day,
@@ -18,12 +18,6 @@ from veltrix.domain.events.event import (
     QuestionKind,
 )
 from veltrix.ports.event_query import UPCOMING, EventOrder, EventQuery, EventTrait
-
-
-async def current_owner(ledger):
-    owner = await new_partition_owner(ledger.adapter)
-    await owner.decide(owner.envelope(AdoptRules(limits.NEWEST_RULES)))
-    return owner
 
 
 async def slugs(ledger, **conditions) -> list[str]:
@@ -48,7 +42,7 @@ async def slugs(ledger, **conditions) -> list[str]:
     ],
 )
 async def test_events_are_sorted_across_time_zones_and_by_their_first_day(ledger, order, expected):
-    owner = await current_owner(ledger)
+    owner = await new_partition_owner(ledger.adapter)
     days = [Day(f"day{month}", f"2027-0{month}-01T10:00", f"2027-0{month}-01T11:00") for month in (3, 6)]
     for spec in (
         event_spec(slug="berlin"),
@@ -63,7 +57,7 @@ async def test_events_are_sorted_across_time_zones_and_by_their_first_day(ledger
 
 
 async def test_events_are_filtered_by_status_archive_and_id(ledger):
-    owner = await current_owner(ledger)
+    owner = await new_partition_owner(ledger.adapter)
     selling, cancelled = [await owner.create(event_spec(slug=slug)) for slug in ("selling", "cancelled")]
     await owner.decide(owner.envelope(CancelEvent(), cancelled))
     await owner.decide(
@@ -82,7 +76,7 @@ async def test_events_are_filtered_by_status_archive_and_id(ledger):
 
 
 async def test_time_filters_follow_a_change_of_the_event(ledger):
-    owner = await current_owner(ledger)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     assert await slugs(ledger, answers_due_ms=(0, 2**62)) == []
     spec = event_spec(starts_local="2027-06-01T10:00", ends_local="2027-06-01T18:00", answers_kept_days=3_000)
@@ -101,7 +95,7 @@ async def test_time_filters_follow_a_change_of_the_event(ledger):
 
 
 async def test_answers_are_not_due_before_the_last_change(ledger):
-    owner = await current_owner(ledger)
+    owner = await new_partition_owner(ledger.adapter)
     spec = event_spec(answers_kept_days=1)
     owner.now_ms = spec.ends_ms() + 9 * limits.DAY_MS
     await owner.decide(owner.envelope(CreateEvent(spec, "key_hash")))
@@ -109,7 +103,7 @@ async def test_answers_are_not_due_before_the_last_change(ledger):
 
 
 async def test_events_are_found_by_their_traits(ledger):
-    owner = await current_owner(ledger)
+    owner = await new_partition_owner(ledger.adapter)
     first, second = (
         PaymentTerms(transfer=BankTransfer("Club", iban, 7))
         for iban in ("DE89370400440532013000", "DE31370400440000000666")
@@ -130,7 +124,7 @@ async def test_events_are_found_by_their_traits(ledger):
 
 
 async def test_a_list_continues_after_a_deleted_event(ledger):
-    owner = await current_owner(ledger)
+    owner = await new_partition_owner(ledger.adapter)
     await owner.create(event_spec(slug="early", starts_local="2027-05-01T09:00"))
     late = await owner.create(event_spec(slug="late", starts_local="2027-05-01T11:00"))
     draft = (await owner.decide(owner.envelope(CreateEvent(event_spec(), "key_hash")))).decisions[0].event

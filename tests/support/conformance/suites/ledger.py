@@ -5,9 +5,9 @@ transaction, fenced by its term (an increasing ownership number). Constraints re
 is the partition's position in the log. Most methods of the ledger take the partition as their first argument.
 
 `owner.decide` processes and commits commands, `prepare` omits the commit, and `create` creates and opens an
-event (two commands, two facts). `event_spec(n)` has one pool (a shared capacity) of `n` seats. `AdoptRules`
-enables a version of the business rules. A hold is a reservation with a deadline, a draw is a ticket lottery,
-and `due` lists the timers that have expired.
+event (two commands, two facts). `event_spec(n)` has one pool (a shared capacity) of `n` seats. Offset 0 and
+fact 1 adopt the rules. A hold is a reservation with a deadline, a draw is a ticket lottery, and `due` lists
+the timers that have expired.
 """
 
 from __future__ import annotations
@@ -38,12 +38,10 @@ from tests.support.domain.partition import (
 from tests.support.draws import OPEN_FOR_MS, SECRET, draw_spec
 from tests.support.manual_clock import ManualClock
 from tests.support.processing.keys import swept_keys
-from tests.support.rules_versions import APPROVAL, VERSION_7
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     Actor,
     AddTicket,
-    AdoptRules,
     Approve,
     Cancel,
     CancelEvent,
@@ -71,17 +69,15 @@ from veltrix.domain.events.event import Holds, OnlinePayment, PaymentTerms, Pool
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import first_offset, split_arrival
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import ACTIVE, Origin, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.rules_versions import Fix, Since
 from veltrix.domain.state import Person, RequiredKeys
 from veltrix.domain.values import replace
 from veltrix.formats.encoding.wire import PENDING_DRAW
 from veltrix.lab.invariants.draws import check_draws
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
 from veltrix.ports.event_query import EventOrder, EventQuery
-from veltrix.ports.ledger import DueItem, PoolRow, Term
+from veltrix.ports.ledger import NO_RULES_ADOPTED, DueItem, PoolRow, Term
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.queries import Filter
 
@@ -92,7 +88,12 @@ async def test_new_partition_starts_at_offset_zero(ledger: AdapterUnderTest[Ledg
     assert await ledger.adapter.head(0) is None
     head = await ledger.adapter.take_over(0, TERM, "me", LOG)
     assert (head.next_offset, head.next_seq, head.relayed_seq, head.last_hash) == (0, 1, 0, "")
-    assert (head.term, head.owner, head.topic_id, head.rules_version) == (TERM, "me", "log-1", 1)
+    assert (head.term, head.owner, head.topic_id, head.rules_version) == (
+        TERM,
+        "me",
+        "log-1",
+        NO_RULES_ADOPTED,
+    )
     assert await ledger.adapter.head(0) == head
     assert await ledger.adapter.head(1) is None
 
@@ -134,12 +135,12 @@ async def test_commit_advances_the_head_and_stores_facts_and_decisions(
     head = await ledger.adapter.head(0)
     assert head is not None
     assert await ledger.adapter.heads() == [head]
-    assert (head.next_offset, head.next_seq, head.last_hash) == (2, 2, changes.last_hash)
+    assert (head.next_offset, head.next_seq, head.last_hash) == (3, 3, changes.last_hash)
     assert (head.log_time_ms, head.term) == (changes.log_time_ms, TERM)
-    assert await ledger.adapter.facts(0, after_seq=0, limit=10) == changes.facts
+    assert await ledger.adapter.facts(0, after_seq=1, limit=10) == changes.facts
     assert [
         (partition, offset) for _, (partition, offset, *_) in await ledger_rows(ledger.adapter, "decisions")
-    ] == [(0, 0), (0, 1)]
+    ] == [(0, 0), (0, 1), (0, 2)]
 
 
 async def test_an_organizers_facts_are_read_from_any_position(ledger: AdapterUnderTest[LedgerAdapter]):
@@ -266,7 +267,6 @@ async def test_time_slots_load_as_pools_but_are_listed_separately_in_views(
 ):
     owner = await new_partition_owner(ledger.adapter)
     spec = event_spec(5)
-    await owner.decide(owner.envelope(AdoptRules(NEWEST_RULES)))
     item = ProgrammeItem(
         "10:00",
         spec.title,
@@ -298,6 +298,7 @@ async def test_second_original_decision_for_a_command_is_rejected(ledger: Adapte
     await owner.decide(command, command)
     assert [outcome for _, (_, _, outcome, *_) in await ledger_rows(ledger.adapter, "decisions")] == [
         "accepted",
+        "accepted",
         "duplicate",
         "duplicate",
     ]
@@ -307,24 +308,26 @@ async def test_batch_without_exactly_one_decision_per_offset_is_rejected(
     ledger: AdapterUnderTest[LedgerAdapter],
 ):
     owner = await new_partition_owner(ledger.adapter)
+    before = await ledger_rows(ledger.adapter)
     for decisions in ([decision(owner, 1)], [decision(owner), decision(owner)], []):
         changes = build_changes(owner, *decisions)
         changes.new_offset = max(changes.new_offset, changes.old_offset + 1)
         with pytest.raises(Rejected):
             await ledger.adapter.commit(changes)
-    assert await ledger_rows(ledger.adapter, "decisions") == []
+    assert await ledger_rows(ledger.adapter) == before
 
 
 async def test_batch_with_a_gap_in_fact_numbers_is_rejected(ledger: AdapterUnderTest[LedgerAdapter]):
     owner = await new_partition_owner(ledger.adapter)
     changes = await owner.prepare(owner.envelope(CreateEvent(event_spec(), "key_hash")))
-    gap = replace(changes, facts=[replace(changes.facts[0], seq=2)], next_seq=3)
-    too_far = replace(changes, next_seq=3)
+    gap = replace(changes, facts=[replace(changes.facts[0], seq=3)], next_seq=4)
+    too_far = replace(changes, next_seq=4)
     elsewhere = replace(changes, facts=[replace(changes.facts[0], partition=1)])
+    before = await ledger_rows(ledger.adapter)
     for invalid in (gap, too_far, elsewhere):
         with pytest.raises(Rejected):
             await ledger.adapter.commit(invalid)
-    assert await ledger_rows(ledger.adapter, "facts", "events") == []
+    assert await ledger_rows(ledger.adapter) == before
     await ledger.adapter.commit(changes)
 
 
@@ -380,7 +383,6 @@ async def test_deleted_event_frees_its_slug_and_keeps_its_row_for_the_audit(
     ledger: AdapterUnderTest[LedgerAdapter],
 ):
     owner = await new_partition_owner(ledger.adapter)
-    await owner.decide(owner.envelope(AdoptRules(VERSION_7)))
     create_command = CreateEvent(event_spec(), "key_hash")
     first = (await owner.decide(owner.envelope(create_command))).decisions[0].event
     changes = await owner.decide(owner.envelope(DeleteEvent(), first), owner.envelope(create_command))
@@ -408,7 +410,6 @@ async def test_deleted_registration_is_hidden_but_keeps_its_row_for_the_audit(
     ledger: AdapterUnderTest[LedgerAdapter],
 ):
     owner = await new_partition_owner(ledger.adapter)
-    await owner.decide(owner.envelope(AdoptRules(VERSION_7)))
     priced = (replace(make_ticket_type("std"), price_minor=500),)
     event = await owner.create(event_spec(ticket_types=priced, payment=PaymentTerms(online=OnlinePayment())))
     first, second = await owner.create_registration(event), await owner.create_registration(event)
@@ -445,7 +446,6 @@ async def test_one_per_email_constraint_rejects_a_second_active_registration(
 async def test_a_donation_stays_outside_the_one_per_email_constraint(ledger: AdapterUnderTest[LedgerAdapter]):
     """Anna's first order is in the unique index, and is a donation once she has returned its ticket."""
     owner = await new_partition_owner(ledger.adapter)
-    await owner.decide(owner.envelope(AdoptRules(Fix.DONATION_IS_NO_TICKET.since)))
     spec = event_spec(one_per_email=True)
     event = await owner.create(spec)
     first = await owner.create_registration(event, "anna")
@@ -534,7 +534,6 @@ async def test_load_returns_event_with_pools_counters_and_waitlist(ledger: Adapt
 async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: AdapterUnderTest[LedgerAdapter]):
     """An order's origin is the buyer's network and mailbox. Cancelled tickets do not count as unpaid."""
     owner = await new_partition_owner(ledger.adapter)
-    await owner.decide(owner.envelope(AdoptRules(11)))
     spec = event_spec(2, ticket_types=(make_ticket_type("std", price_minor=100),), waitlist=Waitlist(5))
     event = await owner.create(replace(spec, payment=PaymentTerms(at_door=True), unpaid_limit=UnpaidLimit()))
     orders = [owner.register(event) for _ in range(4)]
@@ -552,7 +551,6 @@ async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: AdapterUnde
 
 async def test_approved_application_joins_the_end_of_the_waitlist(ledger: AdapterUnderTest[LedgerAdapter]):
     owner = await new_partition_owner(ledger.adapter)
-    await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
     event = await owner.create(event_spec(1, waitlist=Waitlist(5), needs_approval=True))
     orders = [replace(owner.register(event, name), actor=Actor.REGISTRANT) for name in ("ada", "bob")]
     ada, _ = (await owner.decide(*orders)).registrations
@@ -573,7 +571,6 @@ async def test_declined_then_approved_application_joins_the_end_of_the_waitlist(
     ledger: AdapterUnderTest[LedgerAdapter],
 ):
     owner = await new_partition_owner(ledger.adapter)
-    await owner.decide(owner.envelope(AdoptRules(Since.ERASURE_WITHDRAWS_APPLICATIONS)))
     event = await owner.create(event_spec(1, waitlist=Waitlist(5), needs_approval=True))
     (ada,) = (await owner.decide(replace(owner.register(event, "ada"), actor=Actor.REGISTRANT))).registrations
     await owner.decide(owner.envelope(Decline(ada.id, ada.person), event))
@@ -609,7 +606,6 @@ async def test_large_events_are_the_running_events_with_the_most_tickets(
     assert await ledger.adapter.large_events(1) == []
     monkeypatch.setattr(limits, "LARGE_EVENTS_PRELOADED", 1)
     assert await ledger.adapter.large_events(0) == [events[3]]
-    await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
     draw = await owner.create(draw_spec(1, beacon=False))
     await owner.decide(*(replace(owner.register(draw), actor=Actor.REGISTRANT) for _ in range(2)))
     assert await ledger.adapter.large_events(0) == [draw]
@@ -626,7 +622,6 @@ async def test_draw_resumes_from_the_ledger_after_each_takeover(
     """
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 2)
     owner = await new_partition_owner(ledger.adapter)
-    await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
     event = await owner.create(draw_spec(1, beacon=False))
     await owner.create(event_spec(slug="other", metadata=(("draw_pending", PENDING_DRAW),)))
     orders = [replace(owner.register(event), actor=Actor.REGISTRANT) for _ in range(7)]
@@ -656,7 +651,6 @@ async def test_draw_resumes_from_the_ledger_after_each_takeover(
 async def test_draw_changes_only_the_ticket_rows_of_winners(ledger: AdapterUnderTest[LedgerAdapter]):
     """A draw visits entries in random order, so each changed row costs a disk page."""
     owner = await new_partition_owner(ledger.adapter)
-    await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
     event = await owner.create(draw_spec(1, beacon=False))
     orders = [replace(owner.register(event), actor=Actor.REGISTRANT) for _ in range(3)]
     entries = (await owner.decide(*orders)).registrations
@@ -677,7 +671,6 @@ async def test_draw_allows_duplicate_address_if_rule_was_dropped_before_verifica
     ledger: AdapterUnderTest[LedgerAdapter],
 ):
     owner = await new_partition_owner(ledger.adapter)
-    await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
     event = await owner.create(draw_spec(beacon=False, one_per_email=True))
     orders = [replace(owner.register(event, "ada"), actor=Actor.REGISTRANT) for _ in range(2)]
     entries = (await owner.decide(*orders)).registrations
@@ -759,14 +752,13 @@ async def test_transferred_registration_counts_for_its_current_holder(
     )
     await owner.decide(transfer, ticket_transfer)
     assert await counts_of("anna") == Person()
-    assert await counts_of("berta") == Person(registrations=1, ticket_count=2)
-    assert await counts_of("carla") == Person()
+    assert await counts_of("berta") == Person(registrations=1, ticket_count=1)
+    assert await counts_of("carla") == Person(registrations=1, ticket_count=1)
     await owner.decide(owner.envelope(Transfer(first.id, "anna", dummy_payload("cmd_a")), event))
+    assert await counts_of("anna") == Person(registrations=1, ticket_count=1)
+    assert await counts_of("berta") == Person()
     await owner.decide(owner.envelope(Cancel(first.id, first.items[1].number), event))
-    assert (await counts_of("anna"), await counts_of("berta")) == (
-        Person(registrations=1, ticket_count=1),
-        Person(),
-    )
+    assert await counts_of("anna") == Person()
 
 
 async def test_facts_are_paged_by_sequence_number(ledger: AdapterUnderTest[LedgerAdapter]):
@@ -774,8 +766,8 @@ async def test_facts_are_paged_by_sequence_number(ledger: AdapterUnderTest[Ledge
     event = await owner.create()
     changes = await owner.decide(*(owner.register(event) for _ in range(5)))
     assert [fact.seq for fact in await ledger.adapter.facts(0, after_seq=0, limit=3)] == [1, 2, 3]
-    assert await ledger.adapter.facts(0, after_seq=2, limit=10) == changes.facts
-    assert await ledger.adapter.facts(0, after_seq=7, limit=10) == []
+    assert await ledger.adapter.facts(0, after_seq=3, limit=10) == changes.facts
+    assert await ledger.adapter.facts(0, after_seq=8, limit=10) == []
     assert await ledger.adapter.facts(1, after_seq=0, limit=10) == []
 
 
@@ -799,7 +791,7 @@ async def test_commit_and_first_publish_times_are_recorded_outside_audit_rows(
     commit_ms = clock.ms
     changes = await owner.decide(owner.register(event), b"garbage", owner.register(event))
     seqs = [fact.seq for fact in changes.facts]
-    assert await ledger.adapter.times(0, offset=2, seq=seqs[0]) == (commit_ms, None)
+    assert await ledger.adapter.times(0, offset=3, seq=seqs[0]) == (commit_ms, None)
     await ledger.adapter.relayed(0, TERM, seqs[0] - 1)
     await ledger.adapter.relayed(0, TERM, seqs[-1], [(seqs[0], commit_ms + 5), (seqs[-1], commit_ms + 7)])
     clock.ms += 1_000
@@ -811,15 +803,15 @@ async def test_commit_and_first_publish_times_are_recorded_outside_audit_rows(
     assert await ledger_rows(ledger.adapter) == before
     for offset, seq, expected in (
         (0, 1, (commit_ms - 1_000, None)),
-        (1, seqs[0] - 1, (commit_ms - 1_000, None)),
-        (2, seqs[0], (commit_ms, commit_ms + 5)),
-        (3, seqs[0] + 1, (commit_ms, commit_ms + 7)),
-        (4, seqs[-1], (commit_ms, commit_ms + 7)),
-        (5, seqs[-1] + 1, (commit_ms + 1_000, commit_ms + 9)),
-        (6, seqs[-1] + 2, (None, None)),
+        (2, seqs[0] - 1, (commit_ms - 1_000, None)),
+        (3, seqs[0], (commit_ms, commit_ms + 5)),
+        (4, seqs[0] + 1, (commit_ms, commit_ms + 7)),
+        (5, seqs[-1], (commit_ms, commit_ms + 7)),
+        (6, seqs[-1] + 1, (commit_ms + 1_000, commit_ms + 9)),
+        (7, seqs[-1] + 2, (None, None)),
     ):
         assert await ledger.adapter.times(0, offset, seq) == expected, offset
-    assert await ledger.adapter.times(1, offset=2, seq=seqs[0]) == (None, None)
+    assert await ledger.adapter.times(1, offset=3, seq=seqs[0]) == (None, None)
 
 
 async def test_hold_is_due_only_after_its_full_duration_since_commit(
@@ -921,14 +913,13 @@ async def test_holds_that_outlast_their_event_are_due_just_before_it(
     await owner.decide(owner.envelope(ChangeEvent(earlier_spec, view.event.version), ended))
     await owner.decide(owner.envelope(ConfirmHold(confirmed.id), ended))
     clock.ms, ends_ms = earlier_spec.ends_ms() + 1, earlier_spec.ends_ms()
-    assert await due_work(ledger.adapter, 0, ends_ms, limit=10, outlasting=True) == []
+    assert await due_work(ledger.adapter, 0, ends_ms, limit=10) == []
     expected = [
         DueItem("org_1", ended, held.id, hold_number=1, due_ms=ends_ms - 1),
         DueItem("org_1", ended, "", hold_number=0, due_ms=ends_ms),
     ]
-    assert await due_work(ledger.adapter, 0, ends_ms + 1, limit=10, outlasting=True) == expected
-    assert await due_work(ledger.adapter, 0, ends_ms + 1, limit=1, outlasting=True) == expected[:1]
-    assert await due_work(ledger.adapter, 0, ends_ms + 1, limit=10) == expected[1:]
+    assert await due_work(ledger.adapter, 0, ends_ms + 1, limit=10) == expected
+    assert await due_work(ledger.adapter, 0, ends_ms + 1, limit=1) == expected[:1]
 
 
 async def test_unsent_reminder_is_due_until_event_starts_and_follows_rescheduling(
@@ -936,7 +927,6 @@ async def test_unsent_reminder_is_due_until_event_starts_and_follows_reschedulin
 ):
     """`reminders` are hours before the start. The event is later postponed by two hours."""
     owner = await new_partition_owner(ledger.adapter)
-    await owner.decide(owner.envelope(AdoptRules(Since.REMINDERS)))
     event = await owner.create(event_spec(slug="a", reminders=(48, 1)))
     await owner.create(event_spec(slug="b", reminders=()))
     await owner.decide(owner.envelope(CreateEvent(event_spec(slug="c"), "key_hash")))
@@ -949,7 +939,6 @@ async def test_unsent_reminder_is_due_until_event_starts_and_follows_reschedulin
     assert await due_work(ledger.adapter, 0, first_reminder_ms, limit=10) == []
     assert await due_work(ledger.adapter, 0, first_reminder_ms + 1, limit=10) == due
     assert await due_work(ledger.adapter, 0, starts_ms - 1, limit=10) == due
-    assert await due_work(ledger.adapter, 0, starts_ms - 1, limit=10, reminders=False) == []
     assert await due_work(ledger.adapter, 0, starts_ms, limit=10) == []
     assert await due_work(ledger.adapter, 1, first_reminder_ms + 1, limit=10) == []
     owner.now_ms = first_reminder_ms + 5
@@ -970,7 +959,6 @@ async def test_unsent_reminder_is_due_until_event_starts_and_follows_reschedulin
     ]
     state = (await ledger.adapter.load(0, RequiredKeys(events={event}))).events[event]
     assert state is not None and state.event.reminded_ms == first_reminder_ms + 5
-    await owner.decide(owner.envelope(AdoptRules(Fix.ANNOUNCED_CHANGES.since)))
     moved = await owner.decide(
         owner.envelope(ChangeEvent(event_spec(slug="a"), state.event.version, "Sorry"), event)
     )
@@ -1010,7 +998,7 @@ async def test_keys_of_returns_the_key_of_every_payload_of_a_person(ledger: Adap
 async def test_keys_of_refused_and_duplicate_commands_are_listed_as_unused(
     ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    """Offsets 0 to 2 create the event and sell its only seat, so the encryption keys at 3 to 6 are unused."""
+    """Offsets 1 to 3 create the event and sell its only seat, so the encryption keys at 4 to 7 are unused."""
     owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(1))
     accepted = owner.register(event)
@@ -1021,10 +1009,10 @@ async def test_keys_of_refused_and_duplicate_commands_are_listed_as_unused(
     owner.now_ms += 1_000
     await owner.decide(owner.register(event))
     keys = [envelope.payload.key_id for envelope in (duplicate, *refused) if envelope.payload is not None]
-    unused = list(zip(range(3, 7), keys, strict=True))
+    unused = list(zip(range(4, 8), keys, strict=True))
     assert await swept_keys(ledger.adapter, 0, -1, start_ms + 1, 10) == unused
     assert await swept_keys(ledger.adapter, 0, -1, start_ms + 1, 2) == unused[:2]
-    assert await swept_keys(ledger.adapter, 0, 4, start_ms + 1, 10) == unused[2:]
+    assert await swept_keys(ledger.adapter, 0, 5, start_ms + 1, 10) == unused[2:]
     assert await swept_keys(ledger.adapter, 0, -1, start_ms, 10) == []
     assert await swept_keys(ledger.adapter, 1, -1, FAR_FUTURE_MS, 10) == []
 
@@ -1041,7 +1029,7 @@ async def test_check_in_time_is_stored_in_the_ticket_row(ledger: AdapterUnderTes
 
 
 async def test_partitions_commit_concurrently(ledger: AdapterUnderTest[LedgerAdapter]):
-    """Each partition gets 17 commands: two for the event, and 15 registrations for its 10 seats."""
+    """Each partition gets an adoption, two commands for the event, and 15 registrations for its 10 seats."""
     owners = [await new_partition_owner(ledger.adapter, partition) for partition in range(4)]
 
     async def work(owner: PartitionOwner) -> str:
@@ -1056,7 +1044,7 @@ async def test_partitions_commit_concurrently(ledger: AdapterUnderTest[LedgerAda
         assert view is not None
         assert view.partition == partition
         assert view.pools[0].taken == 10
-        assert view.next_offset == 17
+        assert view.next_offset == 18
 
 
 async def test_cancelled_commit_is_atomic(ledger: AdapterUnderTest[LedgerAdapter]):

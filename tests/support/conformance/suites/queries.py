@@ -25,8 +25,6 @@ from tests.support.domain.partition import (
 )
 from veltrix.domain import limits
 from veltrix.domain.commands import (
-    Actor,
-    AdoptRules,
     Cancel,
     ChangeAnswers,
     ChangeEvent,
@@ -39,7 +37,7 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.events.event import AccessCode, EventStatus, PoolSpec, Waitlist
 from veltrix.domain.facts import FactKind
-from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.history.address_hashes import ALL_ADDRESSES_HASHED_SINCE
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.ports.errors import Unavailable
@@ -67,7 +65,7 @@ async def test_event_view_has_pools_waitlist_count_and_code_uses(ledger: Adapter
         PoolView("main", capacity=2, taken=2, free=0),
         PoolView("extra", capacity=5, taken=1, free=4),
     )
-    assert (view.waiting, view.partition, view.next_offset) == (1, 0, 5)
+    assert (view.waiting, view.partition, view.next_offset) == (1, 0, 6)
     assert view.code_uses == {"h": 1}
     assert await ledger.adapter.event("evt_none") is None
 
@@ -268,7 +266,7 @@ async def test_quarantined_records_are_listed(ledger: AdapterUnderTest[LedgerAda
     changes.decisions[1].outcome = Outcome.QUARANTINED
     changes.decisions[1].detail = "it raised"
     await ledger.adapter.commit(changes)
-    assert await ledger.adapter.quarantined(0) == {1: "it raised"}
+    assert await ledger.adapter.quarantined(0) == {2: "it raised"}
     assert await ledger.adapter.quarantined(1) == {}
 
 
@@ -280,7 +278,7 @@ async def test_rows_are_sorted_and_come_from_one_snapshot(ledger: AdapterUnderTe
     reading = ledger.adapter.rows()
     first = await anext(reading)
     assert first[0] == "partitions"
-    assert first[1][:3] == (0, "log-1", 6)
+    assert first[1][:3] == (0, "log-1", 7)
     await owner.decide(*(owner.register(event) for _ in range(4)))
     assert [first, *[row async for row in reading]] == before
     tables = [table for table, _ in before]
@@ -326,20 +324,19 @@ async def test_log_ranges_cover_the_commands_of_events_and_all_undecided(
     owner = await new_partition_owner(ledger.adapter, partition=1)
     event, other = await owner.create(event_spec(1)), await owner.create(event_spec(slug="other"))
     accepted = owner.register(event)
-    await owner.decide(accepted, *[b"garbage"] * (block - 4))
+    await owner.decide(accepted, *[b"garbage"] * (block - 5))
     refused, check_in = owner.register(event), owner.envelope(CheckIn(1, 1, "scan"), event)
     await owner.decide(refused, accepted, check_in)
     decided = block + 4
-    assert await ranges(1, [event], 0, decided) == [range(5), range(block + 1, block + 3)]
-    assert await ranges(1, [event], 2, block + 2) == [range(4, 5), range(block + 1, block + 2)]
-    assert await ranges(1, [other], 0, decided + 2) == [range(2, 4), range(decided, decided + 2)]
-    assert await ranges(1, [other, ""], 0, decided) == [range(2, block), range(block, block + 1)]
+    assert await ranges(1, [event], 0, decided) == [range(1, 6), range(block + 1, block + 3)]
+    assert await ranges(1, [event], 3, block + 2) == [range(5, 6), range(block + 1, block + 2)]
+    assert await ranges(1, [other], 0, decided + 2) == [range(3, 5), range(decided, decided + 2)]
+    assert await ranges(1, [other, ""], 0, decided) == [range(block), range(block, block + 1)]
     assert await ranges(1, [event], decided + 1, decided + 2) == [range(decided + 1, decided + 2)]
 
 
 async def test_hash_keys_are_paged_and_omit_deleted_events(ledger: AdapterUnderTest[LedgerAdapter]):
     owner = await new_partition_owner(ledger.adapter)
-    await owner.decide(owner.envelope(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM))
     created = await owner.decide(
         *(owner.envelope(CreateEvent(event_spec(slug=f"party-{n}"), f"key_{n}")) for n in range(3))
     )
@@ -355,14 +352,16 @@ async def test_mentions_are_contacts_guests_and_orders_without_hashes(
 ):
     owner = await new_partition_owner(ledger.adapter)
     event, other = await owner.create(event_spec(9)), await owner.create(event_spec(slug="other"))
-    old = await owner.create_registration(event, "old")
-    await owner.decide(owner.envelope(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM))
+    early = await owner.prepare(owner.register(event, "old"))
+    early.decisions[0].rules_version = ALL_ADDRESSES_HASHED_SINCE - 1
+    await ledger.adapter.commit(early)
+    (old,) = early.registrations
     own, edited, _ = [await owner.create_registration(event, name) for name in ("anna", "ben", "cy")]
     await owner.create_registration(other, "anna")
     (hosting,) = (await owner.decide(with_guest(owner, event, "dora", "anna"))).registrations
     await owner.decide(owner.envelope(ChangeAnswers(edited.id, "ben", dummy_payload("edit"), 1), event))
     assert await ledger.adapter.mentions([(event, "anna")]) == {
         *(Mention(event, subject, is_certain=True) for subject in (own.id, hosting.id)),
-        *(Mention(event, subject, is_certain=False) for subject in (event, old.id, edited.id)),
+        *(Mention(event, subject, is_certain=False) for subject in (old.id, edited.id)),
     }
     assert await ledger.adapter.mentions([]) == set()

@@ -21,7 +21,7 @@ from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.conformance.batches import PartitionOwner, new_partition_owner
 from tests.support.conformance.on_postgres import open_pool, settings_of
 from tests.support.conformance.postgres_faults import superuser
-from tests.support.conformance.ticketing_examples import conference, register_with_addons, ticketing_gateway
+from tests.support.conformance.ticketing_examples import conference, register_with_addons
 from tests.support.domain.partition import event_spec
 from tests.support.engines import PostgresServer
 from tests.support.manual_clock import ManualClock
@@ -119,8 +119,7 @@ async def sell_tickets(
     checked_ledger: CheckedLedger, rules: int = limits.NEWEST_RULES
 ) -> tuple[PartitionOwner, str]:
     """Create an event with five sold tickets and one cancellation."""
-    owner = await new_partition_owner(checked_ledger.ledger)
-    await owner.decide(owner.envelope(AdoptRules(rules)))
+    owner = await new_partition_owner(checked_ledger.ledger, rules=rules)
     event = await owner.create(event_spec(10))
     await owner.decide(*(owner.register(event) for _ in range(3)), owner.register(event, None, "std", "std"))
     cancelled = await owner.create_registration(event)
@@ -184,7 +183,7 @@ async def test_samples_match_the_ledgers_pools_tickets_and_offsets(checked_ledge
 
 
 async def test_waitlisted_addons_do_not_count_as_taken_seats(checked_ledger: CheckedLedger) -> None:
-    owner = await ticketing_gateway(checked_ledger.ledger)
+    owner = await new_partition_owner(checked_ledger.ledger)
     event = await owner.create(conference())
     for _ in range(4):
         await register_with_addons(owner, event, "workshop", "dinner")
@@ -252,8 +251,8 @@ async def test_fact_without_its_notice_is_a_violation(checked_ledger: CheckedLed
 
 
 async def test_missing_notice_under_older_rules_is_not_a_violation(checked_ledger: CheckedLedger) -> None:
-    """An earlier release may not have sent a notice for that kind of fact."""
-    owner, _ = await sell_tickets(checked_ledger, limits.NEWEST_RULES - 1)
+    """The previous release may not have sent a notice for that kind of fact."""
+    owner, _ = await sell_tickets(checked_ledger, limits.BASE_RULES)
     await plan_notices(checked_ledger, skipped_seq=owner.state.next_seq - 1)
     await owner.decide(owner.envelope(AdoptRules(limits.NEWEST_RULES)))
     await checked_ledger.checker().round()

@@ -11,8 +11,7 @@ from tests.support.conformance.adapters import AdapterUnderTest, LedgerAdapter
 from tests.support.conformance.batches import PartitionOwner, ledger_rows, new_partition_owner
 from tests.support.conformance.ticketing_examples import register_with_addons, with_guest
 from tests.support.domain.partition import event_spec
-from veltrix.domain.commands import AdoptRules, Cancel, ChangeSeats
-from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.commands import Cancel, ChangeSeats
 from veltrix.domain.state import RequiredKeys
 from veltrix.domain.values import replace
 from veltrix.ports.errors import Fenced, Rejected
@@ -21,7 +20,6 @@ from veltrix.ports.errors import Fenced, Rejected
 async def _create_theatre(ledger: LedgerAdapter) -> tuple[PartitionOwner, str]:
     """Create an event with two rows of two seats. Return the ledger's writer and the event's id."""
     owner = await new_partition_owner(ledger)
-    await owner.decide(owner.envelope(AdoptRules(NEWEST_RULES)))
     return owner, await owner.create(event_spec(4, hall="[main]\nA-B: 1-2"))
 
 

@@ -17,14 +17,12 @@ from tests.support.conformance.ticketing_examples import (
     conference,
     register_command,
     register_with_addons,
-    ticketing_gateway,
     with_guest,
 )
 from tests.support.domain.partition import dummy_payload, make_ticket_type
 from tests.support.manual_clock import ManualClock
 from tests.support.processing.keys import swept_keys
 from veltrix.domain.commands import (
-    AdoptRules,
     Cancel,
     ChangeAnswers,
     ChangeEvent,
@@ -38,7 +36,6 @@ from veltrix.domain.events.event import BankTransfer, MembershipTerms, PaymentTe
 from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import PaymentState, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import Since
 from veltrix.domain.state import EventState, Person, RequiredKeys
 from veltrix.domain.values import replace
 from veltrix.ports.ledger import Changes, DueItem
@@ -55,7 +52,7 @@ async def load_event(ledger: LedgerAdapter, event: str) -> EventState:
 
 
 async def test_load_restores_the_waitlists_of_tickets_and_addons(ledger: AdapterUnderTest[LedgerAdapter]):
-    owner = await ticketing_gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(conference())
     await register_with_addons(owner, event, "workshop", "dinner")
     first = await register_with_addons(owner, event, "dinner")
@@ -77,7 +74,7 @@ async def test_load_restores_the_waitlists_of_tickets_and_addons(ledger: Adapter
 
 async def test_load_restores_an_addon_waitlist_longer_than_a_page(ledger: AdapterUnderTest[LedgerAdapter]):
     """The first of 1,200 registrations gets both add-ons, and the others wait for both."""
-    owner = await ticketing_gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     pools = (
         PoolSpec("main", capacity=2_000),
         PoolSpec("workshop", capacity=1),
@@ -98,7 +95,7 @@ async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: AdapterU
 
     The transfer marks row 2 as "passed_on", and adds row 9 for the new holder.
     """
-    owner = await ticketing_gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(conference(waitlist=Waitlist(1)))
 
     async def statuses() -> list[object]:
@@ -126,7 +123,7 @@ async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: AdapterU
 
 
 async def test_addons_do_not_count_towards_a_persons_limit(ledger: AdapterUnderTest[LedgerAdapter]):
-    owner = await ticketing_gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(conference())
     await register_with_addons(owner, event, "workshop", "dinner", person="anna", tickets=2)
     people = (await ledger.adapter.load(0, RequiredKeys(people={(event, "anna")}))).people
@@ -137,7 +134,6 @@ async def test_only_active_orders_with_a_proof_count_towards_a_members_limit(
     ledger: AdapterUnderTest[LedgerAdapter],
 ):
     owner = await new_partition_owner(ledger.adapter)
-    await owner.decide(owner.envelope(AdoptRules(Since.MEMBERSHIPS)))
     for_members = make_ticket_type("std", membership=MembershipTerms("club"))
     event = await owner.create(conference(ticket_types=(for_members,)))
 
@@ -160,7 +156,7 @@ async def test_only_active_orders_with_a_proof_count_towards_a_members_limit(
 async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(
     ledger: AdapterUnderTest[LedgerAdapter], clock: ManualClock
 ):
-    owner = await ticketing_gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     payment = PaymentTerms(transfer=BankTransfer("Conference", "DE02120300000000202051", days=7))
     event = await owner.create(conference(payment=payment))
     clock.ms = owner.now_ms + 30_000  # the commit happens 30 s after the request
@@ -198,7 +194,7 @@ async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(
 async def test_held_addon_is_due_when_its_event_ends_early(
     ledger: AdapterUnderTest[LedgerAdapter], clock: ManualClock
 ):
-    owner = await ticketing_gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     payment = PaymentTerms(transfer=BankTransfer("Conference", "DE02120300000000202051", days=60))
     event = await owner.create(conference(payment=payment))
     clock.ms = owner.now_ms
@@ -210,15 +206,14 @@ async def test_held_addon_is_due_when_its_event_ends_early(
     await owner.decide(owner.envelope(ChangeEvent(earlier_spec, if_version=2), event))
     clock.ms, ends_ms = earlier_spec.ends_ms() + 1, earlier_spec.ends_ms()
     event_end = DueItem("org_1", event, "", hold_number=0, due_ms=ends_ms)
-    assert await due_work(ledger.adapter, 0, ends_ms + 1, limit=10) == [event_end]
-    due = await due_work(ledger.adapter, 0, ends_ms + 1, limit=10, outlasting=True)
+    due = await due_work(ledger.adapter, 0, ends_ms + 1, limit=10)
     assert due == [DueItem("org_1", event, registration.id, hold_number=1, due_ms=ends_ms - 1), event_end]
 
 
 async def test_transferred_ticket_becomes_a_registration_of_its_new_holder(
     ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    owner = await ticketing_gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(conference())
     first = await register_with_addons(owner, event, "workshop", person="anna", tickets=2)
     changes = await owner.decide(
@@ -245,7 +240,7 @@ async def test_transferred_ticket_becomes_a_registration_of_its_new_holder(
 
 
 async def test_event_view_counts_waiting_addons_of_admitted_tickets(ledger: AdapterUnderTest[LedgerAdapter]):
-    owner = await ticketing_gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(conference())
 
     async def waiting() -> tuple[int, Mapping[str, int]]:
@@ -265,7 +260,7 @@ async def test_registrations_are_filtered_by_ticket_type_payment_and_waiting_add
     ledger: AdapterUnderTest[LedgerAdapter],
 ):
     """Each person is named after their final state. Number 7 is the paid dinner of the person "refund"."""
-    owner = await ticketing_gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     payment = PaymentTerms(transfer=BankTransfer("Conference", "DE02120300000000202051", days=7))
     pools = (PoolSpec("main", capacity=5), PoolSpec("workshop", capacity=1), PoolSpec("dinner", capacity=5))
     event = await owner.create(conference(payment=payment, pools=pools))
@@ -308,7 +303,7 @@ async def test_registrations_are_filtered_by_ticket_type_payment_and_waiting_add
 
 
 async def test_guests_are_found_by_their_own_address(ledger: AdapterUnderTest[LedgerAdapter]):
-    owner = await ticketing_gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event, other = await owner.create(conference()), await owner.create(conference(slug="other"))
     changes = await owner.decide(
         with_guest(owner, event, "anna", "gina"), with_guest(owner, other, "carl", "gina")
@@ -351,7 +346,7 @@ async def test_guest_keys_of_a_refused_registration_are_unused_and_belong_to_the
 
     The page limit counts commands, so a page never splits a command's keys.
     """
-    owner = await ticketing_gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(conference())
     accepted = with_guest(owner, event, "anna", "gina")
     refused = [with_guest(owner, event, "anna", guest, tickets=4) for guest in ("hugo", "ines")]

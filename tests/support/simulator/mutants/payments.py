@@ -121,8 +121,8 @@ MUTANTS = (
         patches=(
             Patch(
                 "veltrix.features.series.passes.visits",
-                "ReturnVisit(visit_pass.id, record.id)",
-                'ReturnVisit(visit_pass.id, "vis_none")',
+                "ReturnVisit(visit_pass.id, record.id,",
+                'ReturnVisit(visit_pass.id, "vis_none",',
             ),
         ),
         features=("cards",),

@@ -178,10 +178,10 @@ MUTANTS = (
             Patch(
                 _PROCESSOR,
                 "            head.rules_version,\n            head.next_seq,\n",
-                "            1 + self.grant.term.revision % 2,\n            head.next_seq,\n",
+                "            limits.BASE_RULES + self.grant.term.revision % 2,\n            head.next_seq,\n",
             ),
         ),
-        complaint="and no command says so",
+        complaint="decided by rules .* are in force",
         faults=("hand_over",),
     ),
     Mutant(

@@ -266,7 +266,7 @@ MUTANTS = (
         (
             Patch(_ADMISSION, "    if uses_left < max(1, len(locked_tickets)):\n", "    if uses_left < 0:\n"),
             Patch(
-                "veltrix.domain.rules.registering", "AppliedCode(code, uses_left,", "AppliedCode(code, None,"
+                "veltrix.domain.rules.registering", "AppliedCode(code, uses_left)", "AppliedCode(code, None)"
             ),
         ),
         features=("conference",),
@@ -306,8 +306,7 @@ MUTANTS = (
         (
             Patch(
                 _DECIDER,
-                "        if not rules.promotes_in_rounds or len(promoted) == limit:\n"
-                "            event.is_waitlist_checked = False\n",
+                "        if len(promoted) == limit:\n            event.is_waitlist_checked = False\n",
                 "        if True:\n            event.is_waitlist_checked = True\n",
             ),
         ),

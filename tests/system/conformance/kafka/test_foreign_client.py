@@ -25,7 +25,7 @@ from veltrix.adapters.kafka import KafkaFeed, KafkaLog, KafkaReplies, KafkaSetti
 from veltrix.adapters.kafka.settings import MESSAGE_MAX_BYTES
 from veltrix.adapters.memory import MemoryCoordinator, MemoryVault
 from veltrix.adapters.system import SystemClock
-from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, OpenEvent
+from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, OpenEvent
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.formats.encoding.wire import encode_command
@@ -93,10 +93,10 @@ class Pipeline:
                     return head
                 await asyncio.wait([asyncio.ensure_future(self.metrics.progressed.wait())], timeout=0.5)
 
-    async def open_event(self, slug: str, *preceding_commands: Envelope) -> str:
+    async def open_event(self, slug: str) -> str:
         """Create and open an event. Its id depends on Kafka's timestamp, so it is read from the ledger."""
         create_command = self.commands.envelope(CreateEvent(event_spec(slug=slug), "key_hash"))
-        self.write(*map(encode_command, (*preceding_commands, create_command)))
+        self.write(encode_command(create_command))
         await self.wait_until_decided()
         decision = await self.ledger.decision(create_command.id)
         self.write(encode_command(self.commands.envelope(OpenEvent(), decision[0].event)))
@@ -135,7 +135,7 @@ class Pipeline:
 
 @pytest.fixture
 async def pipeline(tmp_path: Path, kafka_broker: str, postgres_server: Any) -> AsyncIterator[Pipeline]:
-    """A running service on a topic of its own."""
+    """A running service on a topic of its own, whose first record adopts the newest rules."""
     settings = await create_test_topics(tmp_path, kafka_broker, partitions=1)
     log = await KafkaLog.open(settings)
     ledger = await postgres_ledger(tmp_path, postgres_server)
@@ -153,26 +153,21 @@ async def pipeline(tmp_path: Path, kafka_broker: str, postgres_server: Any) -> A
         ticks=False,
     )
     await service.start()
-    yield Pipeline(settings, log, ledger, service)
+    pipeline = Pipeline(settings, log, ledger, service)
+    pipeline.write(encode_command(pipeline.commands.envelope(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)))
+    yield pipeline
     await service.stop()
     for resource in (replies, feed, ledger, log):
         await resource.close()
 
 
-@pytest.mark.parametrize("rules", [1, NEWEST_RULES])
-async def test_identifier_of_6000_letters_is_refused_without_blocking(pipeline: Pipeline, rules: int):
-    """PostgreSQL cannot index such a value, which once blocked the partition permanently.
-
-    The newest business rules refuse the command as malformed. Under version 1 it is quarantined (set aside).
-    """
-    event = await pipeline.open_event(
-        "conf", pipeline.commands.envelope(AdoptRules(rules), actor=Actor.SYSTEM)
-    )
+async def test_identifier_of_6000_letters_is_refused_without_blocking(pipeline: Pipeline):
+    """PostgreSQL cannot index such a value, which once blocked the partition permanently."""
+    event = await pipeline.open_event("conf")
     foreign = pipeline.commands.register(event, letters(6_000))
     pipeline.write(encode_command(foreign))
     await pipeline.wait_until_decided()
-    expected = Refusal.MALFORMED if rules == NEWEST_RULES else Refusal.QUARANTINED
-    assert (await pipeline.outcome_and_refusal(foreign.id))[1] is expected
+    assert (await pipeline.outcome_and_refusal(foreign.id))[1] is Refusal.MALFORMED
     await pipeline.assert_still_processing()
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.support.conformance.batches import LOG, ledger_rows
+from tests.support.conformance.batches import LOG, ledger_rows, new_partition_owner
 from tests.support.conformance.delivery_examples import (
     AMPLE_LIMITS,
     LEASE_MS,
@@ -28,7 +28,7 @@ from tests.support.conformance.on_postgres import (
     settings_of,
 )
 from tests.support.conformance.settings_examples import ENDPOINT, secret, template
-from tests.support.conformance.ticketing_examples import conference, ticketing_gateway, with_guest
+from tests.support.conformance.ticketing_examples import conference, with_guest
 from tests.support.engines import PostgresServer
 from veltrix.adapters.postgres.database_import import DatabaseImport
 from veltrix.adapters.postgres.roles import OWNER
@@ -36,8 +36,6 @@ from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import OutreachFile, SqliteLedger, SqliteNotices
 from veltrix.adapters.sqlite.dump import Dump
 from veltrix.domain.circuit_breakers import Target, TargetState
-from veltrix.domain.commands import AdoptRules
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, Progress
 from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
@@ -125,10 +123,9 @@ async def test_imported_ledger_has_the_same_rows_and_finds_guests_by_address(
     tmp_path: Path, postgres_server: PostgresServer
 ):
     source = await SqliteLedger.open(tmp_path / "ledger.db")
-    commands = await ticketing_gateway(source)
+    commands = await new_partition_owner(source)
     event = await commands.create(conference())
     await commands.decide(with_guest(commands, event, "anna", "gina"))
-    await commands.decide(commands.envelope(AdoptRules(NEWEST_RULES)))
     theatre = await commands.create(conference(slug="theatre", hall="[main]\nA: 1-3"))
     await commands.decide(commands.register(theatre))
     assert await source.taken_seats(theatre)
