@@ -105,6 +105,11 @@ def new_idempotency_key() -> str:
     return f"key-{next(_numbers):032d}"
 
 
+def order_form(name: str) -> dict[str, str]:
+    """Return the checkout's form for one ticket."""
+    return {"name": name, "email": f"{name.lower()}@example.org", "s0.category": "std"}
+
+
 def order_body(
     name: str = "Ada", tickets: int = 1, ticket_type: str = "std", **overrides: Any
 ) -> dict[str, Any]:

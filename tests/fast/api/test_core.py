@@ -15,7 +15,7 @@ from tests.support.platform import EVENT, order_body, running_platform
 from tests.support.series.bookings import booking_body
 from tests.support.series.series import fetch_dates, wait_for_series
 from tests.support.site.camp import CAMP, QUESTIONS, child, family, upload
-from veltrix.services.registration.api_core import CORE, REPLACEMENTS
+from veltrix.services.registration.api_core import CORE
 
 pytestmark = pytest.mark.extended
 
@@ -126,7 +126,7 @@ def test_core_operations_return_consistent_fetchable_and_patchable_objects():
 
 
 async def test_core_has_its_own_openapi_file_and_is_listed_first_in_docs():
-    """The file is self-contained, and each deprecated operation names a current replacement."""
+    """The file is self-contained."""
     async with running_platform(deciding=False) as platform:
         response = await platform.public.get("/openapi-core.json")
         core, all_operations = (
@@ -141,9 +141,6 @@ async def test_core_has_its_own_openapi_file_and_is_listed_first_in_docs():
         listed = re.findall(r'id="(\w+)" class="operation"', (await platform.public.get("/docs")).text)
         assert set(listed[: len(CORE)]) == CORE
         assert sorted(listed) == sorted(all_operations)
-        for name, replacement in REPLACEMENTS.items():
-            assert all_operations[name]["deprecated"] and replacement in all_operations[name]["description"]
-            assert name not in CORE and "deprecated" not in all_operations[replacement]
 
 
 async def test_an_event_that_was_read_is_accepted_as_a_patch_and_as_a_new_event():

@@ -143,7 +143,7 @@ def test_every_operation_follows_the_rules():
     visited = {name for walk in walks for name in walk.visited}
     assert visited == api_operations(walks[0].platform).keys(), "add each new operation to a scenario"
     paged = {name for walk in walks for name in walk.paged}
-    assert paged >= {"getHistory", "listDrafts", "listFacts", "listKeys", "listPayouts", "listOtherDates"}
+    assert paged >= {"getHistory", "listDrafts", "pollChanges", "listKeys", "listPayouts", "listOtherDates"}
 
 
 async def test_a_dry_run_in_any_spelling_cancels_no_event():

@@ -1,23 +1,18 @@
-"""Backward compatibility: every public name in a release's `offered.txt` still exists.
+"""Backward compatibility: every public name that was released still exists, unless `removed.py` lists it.
 
-The files list API operations, fields, pages, commands, settings, metrics and so on.
+The names are API operations, fields, pages, commands, settings, metrics and so on.
 """
 
 from __future__ import annotations
 
-from pathlib import Path
+import re
 
 import pytest
 
-from tests.support.paths import RELEASED
-from tests.support.released.offered import public_interface
+from tests.support.released.offered import public_interface, released_interface
+from tests.support.released.removed import REMOVED_LINES, REMOVED_OPERATIONS
 
-RELEASES = sorted(RELEASED.glob("*/offered.txt"))
-# Lines removed on purpose, with the reason. Only list what no user can have relied on.
-REMOVED_ON_PURPOSE: dict[str, str] = {
-    'setting imports.body_max is "16 MiB" by default': "raised, so that the lists of large events fit",
-    "setting imports.rows_max is 10000 by default": "raised likewise",
-}
+REMOVED = re.compile("|".join(REMOVED_LINES))
 
 
 @pytest.fixture(scope="module")
@@ -25,17 +20,20 @@ def current_interface() -> set[str]:
     return set(public_interface())
 
 
-@pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.parent.name)
-def test_released_interface_is_still_offered(release: Path, current_interface: set[str]):
-    before = set(release.read_text(encoding="utf-8").splitlines())
-    missing = sorted(before - current_interface - REMOVED_ON_PURPOSE.keys())
+def test_released_interface_is_still_offered(current_interface: set[str]):
+    missing = sorted(line for line in released_interface() - current_interface if not REMOVED.fullmatch(line))
     if missing:
-        heading = f"Released things stay. {release.parent.name} offered these, and the code no longer does:"
+        heading = "Released things stay. A release offered these, and the code no longer does:"
         pytest.fail("\n".join([heading, *missing]), pytrace=False)
 
 
 def test_intentional_removals_were_released_and_no_longer_exist(current_interface: set[str]):
-    assert RELEASES
-    released = {line for path in RELEASES for line in path.read_text(encoding="utf-8").splitlines()}
-    assert REMOVED_ON_PURPOSE.keys() <= released
-    assert not REMOVED_ON_PURPOSE.keys() & current_interface
+    missing = released_interface() - current_interface
+    for pattern in REMOVED_LINES:
+        assert any(re.fullmatch(pattern, line) for line in missing), pattern
+    assert list(filter(REMOVED.fullmatch, current_interface)) == []
+
+
+def test_each_removed_operation_has_its_replacement(current_interface: set[str]):
+    for removed in REMOVED_OPERATIONS:
+        assert f"operation {removed.method} {removed.replacement.partition('?')[0]}" in current_interface

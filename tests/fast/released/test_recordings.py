@@ -1,5 +1,5 @@
-"""Checks that the API responses recorded for each release since 0.7.0 cover every GET operation and payment
-scenario.
+"""Checks that the API responses recorded for each release since 0.7.0 cover every payment scenario, and
+that the newest recording covers every GET operation.
 
 The upgrade tests compare the current code with these recordings, so a gap here would go untested. `MERCHANT`
 is the sample organizer that takes payments, and names such as "Cora Course" are its buyers. A course is a
@@ -15,7 +15,9 @@ from typing import Any
 import pytest
 
 from tests.support.filling.money import MERCHANT, PRICE_MINOR
+from tests.support.released.offered import released_interface
 from tests.support.released.questions import is_refusal, unanswered
+from tests.support.released.removed import replacement_of
 from tests.support.released.stored import RELEASES, RequestKey, Responses, unexplained_differences
 
 pytestmark = pytest.mark.extended
@@ -56,12 +58,13 @@ def registrations_of(responses: Responses, name: str) -> list[Any]:
     return [view["registration"] for view in views if view["contact"]["name"] == name]
 
 
-def test_every_get_operation_has_a_successful_recorded_response(release, recorded_responses):
-    earlier = RELEASES[: RELEASES.index(release) + 1]
-    offered = "".join((known.folder / "offered.txt").read_text("utf-8") for known in earlier)
+@pytest.mark.parametrize("deployment", ["embedded", "cluster"])
+def test_newest_recording_has_a_successful_response_of_every_get_operation(deployment):
+    offered = "\n".join(released_interface())
     paths = re.findall(r"^operation GET (\S+)$", offered, flags=re.MULTILINE)
     assert "/v1/payouts/{payout}/file" in paths
-    assert unanswered(paths, recorded_responses) == []
+    remaining = [path for path in paths if not replacement_of(path)]
+    assert unanswered(remaining, RELEASES[-1].answers(deployment)) == []
 
 
 def test_only_a_successful_response_at_the_exact_path_covers_an_operation():

@@ -132,9 +132,7 @@ async def registrations(walk):
     await walk("seatsRegistration", {"category": "std"}, {"category": "vip"})
     await walk("changeRegistration", other={"contact": {"name": "Ada Byron"}})
     await walk.read("getRegistration", "listRegistrations", "getNote", "getHistory", "getPreferences")
-    await walk.read(
-        "getSummary", "getReport", "exportRegistration", "listFacts", "listChanges", "listPayments"
-    )
+    await walk.read("getSummary", "getReport", "exportRegistration", "listChanges", "listPayments")
     await walk.read("exportPerson", "getPerson", "listRefundsDue", query={"email": "ada@example.org"})
     for name in "changeNote", "changePreferences", "sendTicketsAgain":
         await walk(name)
@@ -218,8 +216,6 @@ async def door(walk):
     await walk("recordDoorPayment", cash, cash | {"amount_minor": 1})
     scan = {"ticket": created["seats"][0]["ticket"], "scan_id": "scan-0002"}
     await walk("checkIn", scan, scan | {"undo": True})
-    sale = {"category": "std", "scan_id": "scan-0003", "paid": True}
-    await walk("registerWalkIn", sale, sale | {"category": "vip"})
     walk.params["event"] = await walk.platform.open_event(**TRANSFER_PAYMENT)
     basket = {"seats": [{"category": "std"}] * 2, "scan_id": "scan-0004", "paid_by": "terminal"}
     sold = await walk("sellAtDoor", basket, basket | {"paid_by": "at_door"})
@@ -372,22 +368,17 @@ async def series(walk):
 async def bank_statements(walk):
     walk.params["event"] = await walk.platform.open_event(**AMPLE_CAPACITY, **TRANSFER_PAYMENT)
     columns = {"columns": {"A": "day", "B": "amount", "E": "text"}}
-    for day, (import_operation, upload_operation, record_upload, operation_suffix) in [
-        (1, ("importPayments", "uploadPayments", "recordUploadedPayments", "QuestionedPayment")),
-        (2, ("importBankStatement", "uploadBankStatement", "importUploadedBankStatement", "PaymentQuestion")),
-    ]:
-        dismiss, reopen, record = (action + operation_suffix for action in ("dismiss", "reopen", "record"))
-        created = (await walk.register(f"Ada{day}", payment="transfer"))["registration"]
-        row = f"2031-01-0{day},25.00,Ada,{IBAN},{created['payment']['reference']}"
-        walk.params["upload"] = (await walk(upload_operation, statement(row)))["id"]
-        await walk.read("getUploadedPayments" if day == 1 else "getUploadedBankStatement")
-        await walk(record_upload, columns)
-        await walk(import_operation, statement(row.replace("-01-", "-02-").replace("25.00", "7.00")))
-        (question,) = await StatementImporter(walk.platform).questions()
-        await walk.read("listPaymentQuestions", "listAllPaymentQuestions")
-        await walk(dismiss, payment=question["id"])
-        await walk(reopen)
-        await walk(record, {"parts": [{"registration": created["id"], "amount_minor": 700}]})
+    created = (await walk.register("Ada", payment="transfer"))["registration"]
+    row = f"2031-01-02,25.00,Ada,{IBAN},{created['payment']['reference']}"
+    walk.params["upload"] = (await walk("uploadBankStatement", statement(row)))["id"]
+    await walk.read("getUploadedBankStatement")
+    await walk("importUploadedBankStatement", columns)
+    await walk("importBankStatement", statement(row.replace("-01-", "-02-").replace("25.00", "7.00")))
+    (question,) = await StatementImporter(walk.platform).questions()
+    await walk.read("listAllPaymentQuestions")
+    await walk("dismissPaymentQuestion", payment=question["id"])
+    await walk("reopenPaymentQuestion")
+    await walk("recordPaymentQuestion", {"parts": [{"registration": created["id"], "amount_minor": 700}]})
 
 
 async def bank_refunds(walk):

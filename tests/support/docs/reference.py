@@ -16,7 +16,7 @@ from veltrix.formats.encoding.public_facts import PUBLIC_KINDS
 from veltrix.foundation.web.authorization import Audience
 from veltrix.foundation.web.operations import Operation
 from veltrix.ports.notification.notices import NoticeStatus
-from veltrix.services.registration.api_core import CORE_TOPICS, REPLACEMENTS
+from veltrix.services.registration.api_core import CORE_TOPICS
 from veltrix.services.registration.openapi_tags import TAG_DESCRIPTIONS, tags_of
 
 REGENERATE = "pytest tests/fast/docs --regenerate"
@@ -50,15 +50,11 @@ def scope_label(operation: Operation) -> str:
 
 
 def operations_page(operations: Iterable[Operation]) -> str:
-    """Return the content of docs/api/operations.md: core operations, a table per topic, and deprecations."""
+    """Return the content of docs/api/operations.md: core operations, and a table per topic."""
     rows = defaultdict(list)
-    deprecated = []
     for operation in operations:
         row = f"| `{operation.method} {operation.path}` | {scope_label(operation)} | `{operation.name}` |"
-        if operation.name in REPLACEMENTS:
-            deprecated.append(f"{row} `{REPLACEMENTS[operation.name]}` |")
-        else:
-            rows[tags_of(operation)[-1]].append(row)
+        rows[tags_of(operation)[-1]].append(row)
     core = [f"| {topic} | `{'`, `'.join(names.split())}` |" for topic, names in CORE_TOPICS.items()]
     columns = ["Operation", "Scope", "Name"]
     topics = sorted(rows, key=list(TAG_DESCRIPTIONS).index)
@@ -66,7 +62,6 @@ def operations_page(operations: Iterable[Operation]) -> str:
         _OPERATIONS
         + _section("The core", ["Topic", "Operations"], core)
         + "".join(_section(topic, columns, rows[topic]) for topic in topics)
-        + _section("Deprecated", [*columns, "Replacement"], deprecated)
     )
 
 

@@ -317,7 +317,7 @@ async def _payments(platform: RemotePlatform, event: str) -> dict[str, Any]:
         "olaf": olaf["payment"]["reference"],
     }
     file = BANK_FILE.format(**references).encode("cp1252")
-    path = f"/v1/events/{event}/payments"
+    path = f"/v1/bank-statements?event={event}"
     report = await platform.api("acme", "POST", path, content=file, content_type="text/csv")
     results = {item["result"] for item in report["payments"]}
     assert len(results) > 1, "some are recorded, and others are not"
@@ -426,8 +426,10 @@ async def _at_the_door(platform: RemotePlatform, event: str, guest: dict[str, An
     ]
     for number, scan in enumerate(scans):
         await platform.api("checker", "POST", f"{base}/check-ins", scan | {"scan_id": f"scan-{number}"})
-    walk_in = {"category": "vip", "scan_id": "walk-1", "name": "Walt Walk", "paid": True}
-    await platform.api("door", "POST", f"{base}/walk-ins", walk_in)
+    walk_in = {"seats": [{"category": "vip"}], "scan_id": "walk-1", "name": "Walt Walk"}
+    await platform.api(
+        "door", "POST", f"{base}/door-sales", walk_in | {"paid_by": "at_door", "check_in": True}
+    )
     link = (await platform.api("acme", "POST", f"{base}/doors", {"label": "North gate"}))["url"]
     await platform.api("acme", "POST", f"{base}/doors", {"label": "Workshop only", "lists": ["rust"]})
     ticket = guest["seats"][0]["number"]
@@ -531,9 +533,10 @@ async def _jobs(platform: RemotePlatform, event: str) -> None:
     platform.record_example("acme", event=event, upload=upload["id"])
     platform.read_later("owner", f"/console/events/{event}/lists/{upload['id']}", has=["Ula Upload"])
     ambiguous_csv = b"when,sum one,sum two\n2031-01-04,25,10\n"
-    path = f"/v1/events/{event}/payments/uploads"
+    path = f"/v1/bank-statements/uploads?event={event}"
     upload = await platform.api("acme", "POST", path, content=ambiguous_csv, content_type="text/csv")
-    platform.record_example("acme", event=event, upload=upload["id"])
+    platform.read_later("acme", f"/v1/bank-statements/uploads/{upload['id']}?event={event}")
+    platform.read_later("acme", f"/v1/payment-questions?event={event}")
     platform.read_later("owner", f"/console/events/{event}/payments/files/{upload['id']}", has=["sum one"])
     path = "/v1/bank-statements/uploads"
     upload = await platform.api("acme", "POST", path, content=ambiguous_csv, content_type="text/csv")

@@ -71,7 +71,7 @@ async def _work_as_member(platform: RemotePlatform, event: str) -> None:
     await send(browser, {"name": "Greta Guide", "email": "guide@example.org", "role": "viewer"})
     path = f"/console/events/{event}"
     details = form_of(await browser.open(f"{path}/settings/details"))
-    review = await send(browser, details | {"title": "The cellar"}, f"{path}/settings")
+    review = await send(browser, details | {"title": "The cellar"}, f"{path}/settings/details")
     await send(browser, form_of(review))
     platform.read_later("host", f"{path}/settings/translations?into=de", has=["Das Labor"])
     await _sponsor_partner(platform, browser)

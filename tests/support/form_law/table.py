@@ -181,7 +181,6 @@ EXCEPTIONS = {
 """The breaches that are intended, each with its reason. A row fails when it is no longer needed."""
 
 UNREACHED = {
-    **dict.fromkeys(("savePrivacy", "saveProgramme", "saveSettings"), "only pages of release 0.7 have it"),
     **dict.fromkeys(("newEventPreview", "signInPasskey"), "only a script submits it"),
     "reissueInvoices": "a button for invoices that only release 1.1.0 could issue",
 }

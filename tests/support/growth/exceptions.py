@@ -19,7 +19,6 @@ _FIRST_SURVEY = Growth(STATEMENTS, "A count and the first survey of expiring nam
 EXCEPTIONS = {
     "GET /console": Growth(STEPS, "The number of past events is counted in an index."),
     "GET /v1/search": Growth(STATEMENTS, "It searches all events."),
-    "GET /v1/facts": Growth(ROWS, "It reads one page of facts, which the short history does not fill."),
     "GET /v1/people": _NAMES,
     "GET /console/people": _NAMES,
     "GET /v1/people/export": _PERSON,

@@ -239,7 +239,7 @@ async def _import_transfer(player: Player, event: str, row: BankTransfer, *, ove
     bank = player.world.bank
     bank.incoming.append(row)
     statement = bank.statement(len(bank.incoming) if overlapping else 1)
-    report = await player.attempt(None, f"/v1/events/{event}/payments", statement)
+    report = await player.attempt(None, f"/v1/bank-statements?event={event}", statement)
     result = report.json["payments"][-1]["result"] if report.ok else "refused"
     player.narration[-1] += f" [{result}]"
     if result == "refused":  # the organizer has the bank return it
@@ -267,7 +267,7 @@ async def _record_question(player: Player, question: Json) -> None:
         body = {"parts": [{"registration": registration, "amount_minor": question["amount_minor"]}]}
     player.narrate(f"The organizer records {payer}'s unclear transfer of {euros(question['amount_minor'])}.")
     await player.attempt(
-        None, f"/v1/events/{question['event'].id}/payment-questions/{question['id']}/record", body
+        None, f"/v1/payment-questions/{question['id']}/record?event={question['event'].id}", body
     )
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+import httpx
+
 from tests.support.platform import order_body
 
 CSV = {"content-type": "text/csv"}
@@ -22,7 +24,7 @@ class EventPaymentsClient:
         text = "Buchungstag;Verwendungszweck;Betrag;Währung\n" + "".join(
             f"04.01.2031;{row};EUR\n" for row in rows
         )
-        path = f"/v1/events/{self.event}/payments{query}"
+        path = f"/v1/bank-statements?event={self.event}{query}"
         response = await self.platform.organizer.post(path, content=text.encode(), headers=CSV)
         assert response.status_code == 200, response.text
         return response.json()
@@ -35,12 +37,12 @@ class EventPaymentsClient:
 
     async def questions(self) -> list[dict[str, Any]]:
         """Return the unmatched payments."""
-        response = await self.platform.organizer.get(f"/v1/events/{self.event}/payment-questions")
+        response = await self.platform.organizer.get(f"/v1/payment-questions?event={self.event}")
         return response.json()["items"]
 
     async def answer(self, question: dict[str, Any], action: str = "record", **body: Any) -> Any:
         """Resolve an unmatched payment."""
-        path = f"/v1/events/{self.event}/payment-questions/{question['id']}/{action}"
+        path = f"/v1/payment-questions/{question['id']}/{action}?event={self.event}"
         return await self.platform.organizer.post(path, json=body)
 
     async def balance(self, registration: dict[str, Any]) -> tuple[str, int, int]:
@@ -64,8 +66,8 @@ class StatementImporter:
     event: str = ""
 
     async def import_statement(self, file: str | bytes, query: str = "") -> dict[str, Any]:
-        path = f"/v1/events/{self.event}/payments" if self.event else "/v1/bank-statements"
-        response = await self.platform.organizer.post(path + query, content=file, headers=CSV)
+        path = self._url(f"/v1/bank-statements{query}")
+        response = await self.platform.organizer.post(path, content=file, headers=CSV)
         assert response.status_code == 200, response.text
         return response.json()
 
@@ -75,10 +77,11 @@ class StatementImporter:
         return [payment.get("reason", payment["result"]) for payment in payments]
 
     async def questions(self) -> list[dict[str, Any]]:
-        return (await self.platform.organizer.get(self._questions)).json()["items"]
+        return (await self.platform.organizer.get(self._url("/v1/payment-questions"))).json()["items"]
 
     async def answer(self, question: dict[str, Any], action: str = "record", **body: Any) -> Any:
-        return await self.platform.organizer.post(f"{self._questions}/{question['id']}/{action}", json=body)
+        path = self._url(f"/v1/payment-questions/{question['id']}/{action}")
+        return await self.platform.organizer.post(path, json=body)
 
     async def paid(self, *registrations: dict[str, Any]) -> list[int]:
         return [
@@ -86,6 +89,5 @@ class StatementImporter:
             for registration in registrations
         ]
 
-    @property
-    def _questions(self) -> str:
-        return f"/v1/events/{self.event}/payment-questions" if self.event else "/v1/payment-questions"
+    def _url(self, path: str) -> httpx.URL:
+        return httpx.URL(path).copy_merge_params({"event": self.event}) if self.event else httpx.URL(path)

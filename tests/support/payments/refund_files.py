@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from contextlib import asynccontextmanager
 
+from tests.support.payments.questions import EventPaymentsClient
 from tests.support.payments.transfers import order_by_transfer
 from tests.support.platform import running_platform
 
@@ -21,6 +22,7 @@ class RefundFileClient:
         self.platform = platform
         self.event = event
         self.path = f"/v1/events/{event}"
+        self.statements_path = f"/v1/bank-statements?event={event}"
 
     async def create_paid_order(self, name, iban="", amount=2500):
         """Create a paid registration: through a bank statement if `iban` is given, otherwise manually."""
@@ -28,7 +30,7 @@ class RefundFileClient:
         if iban:
             text = STATEMENT.format(iban=iban, reference=registration["payment"]["reference"])
             response = await self.platform.organizer.post(
-                f"{self.path}/payments", content=text.encode(), headers={"content-type": "text/csv"}
+                self.statements_path, content=text.encode(), headers={"content-type": "text/csv"}
             )
             assert response.json()["summary"]["recorded"] == 1, response.text
         else:
@@ -62,15 +64,13 @@ class RefundFileClient:
         row = f"2031-01-02,{euros}.00,{payer},{iban},{registration['payment']['reference']}"
         statement = f"{STATEMENT.splitlines()[0]}\n{row}\n".encode()
         response = await self.platform.organizer.post(
-            f"{self.path}/payments", content=statement, headers={"content-type": "text/csv"}
+            self.statements_path, content=statement, headers={"content-type": "text/csv"}
         )
         if not response.json()["summary"]["recorded"]:
-            (question,) = (await self.platform.organizer.get(f"{self.path}/payment-questions")).json()[
-                "items"
-            ]
+            payments = EventPaymentsClient(self.platform, self.event)
+            (question,) = await payments.questions()
             parts = [{"registration": registration["id"], "amount_minor": euros * 100}]
-            path = f"{self.path}/payment-questions/{question['id']}/record"
-            response = await self.platform.organizer.post(path, json={"parts": parts})
+            response = await payments.answer(question, parts=parts)
         assert response.is_success, response.text
 
     async def refunds(self):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import lzma
 import re
 import sys
 from collections.abc import Iterator, Mapping
@@ -18,6 +19,7 @@ from typer.main import get_command
 
 from tests.support.console.browsing import running_console
 from tests.support.docs import pages
+from tests.support.paths import RELEASED
 from veltrix.adapters.openid import OpenIdProvider
 from veltrix.adapters.system import SystemClock
 from veltrix.cli.app import app
@@ -47,6 +49,18 @@ def public_interface() -> list[str]:
         *_mails(),
     }
     return sorted(lines)
+
+
+def released_interface() -> set[str]:
+    """Return the lines of all releases.
+
+    A release's `offered.txt` has the lines that it added. The oldest release with that file also has the
+    lines that it inherited.
+    """
+    (inherited,) = RELEASED.glob("*/offered-inherited.txt.xz")
+    added = (file.read_text("utf-8") for file in RELEASED.glob("*/offered.txt"))
+    texts = lzma.decompress(inherited.read_bytes()).decode(), *added
+    return {line for text in texts for line in text.splitlines()}
 
 
 async def _api_description_and_pages() -> tuple[Any, Any, list[str]]:

@@ -20,7 +20,9 @@ from tests.support.filling.platform import Question
 from tests.support.filling.served import ClientFactory
 from tests.support.paths import RELEASED
 from tests.support.released.contents import content_of
+from tests.support.released.removed import FACTS, replacement_of
 from veltrix import __version__
+from veltrix.formats.encoding.public_facts import PUBLIC_KINDS
 from veltrix.ports.log import LogRecord
 
 ORGANIZER = "acme"
@@ -150,9 +152,34 @@ async def fetch_responses(
     """Send the requests, and return the current responses."""
     clients = {"": connect()} | {name: connect(**headers) for name, headers in users.items()}
     return {
-        RequestKey(request.who, request.path): await _fetch_response(clients[request.who], request)
+        RequestKey(request.who, request.path): await _fetch_or_replace(clients[request.who], request)
         for request in questions
     }
+
+
+async def _fetch_or_replace(client: httpx.AsyncClient, question: Question) -> Any:
+    """Return the response or, if the server no longer has the operation, that of its replacement."""
+    response = await _fetch_response(client, question)
+    replacement = replacement_of(question.path)
+    if replacement is None or response != {"status": 404}:
+        return response
+    if question.path.startswith(FACTS.path):
+        return await _facts_among_changes(client, replacement)
+    return await _fetch_response(client, Question(question.who, replacement))
+
+
+async def _facts_among_changes(client: httpx.AsyncClient, address: str) -> Any:
+    """Return the facts in the list of changes, as the only page of the removed list of facts."""
+    fact_types = {f"veltrix.{kind}.v1" for kind in PUBLIC_KINDS}
+    facts, cursor = [], ""
+    while cursor is not None:
+        response = await client.get(httpx.URL(address).copy_add_param("cursor", cursor))
+        if not response.is_success:
+            return {"status": response.status_code}
+        page = response.json()
+        facts += [change for change in page["items"] if change["type"] in fact_types]
+        cursor = page["next_cursor"]
+    return {"items": facts, "more": False}
 
 
 async def _fetch_response(client: httpx.AsyncClient, question: Question) -> Any:
@@ -475,7 +502,9 @@ CORRECTED = [
         before="CHE-123.456.788MWST",
         today="CHE123456788MWST",
     ),
-    ExpectedChange("the door offered a price step that was sold out", r"/door/\w+/settings", r"sale\[\].*"),
+    ExpectedChange(
+        "Only the box office sells, not the check-in page.", r"/door/\w+/settings", "sale|most", today=None
+    ),
     ExpectedChange("imports know more columns", r"/v1/events/\w+/uploads/\w+", r"fields\[\]", before=None),
     ExpectedChange("mails are in more languages", path="/v1/templates", field=r"variables\[\]\.meaning"),
     ExpectedChange("there are more kinds of mails, which know more", path="/v1/templates", before=None),

@@ -59,7 +59,7 @@ from tests.support.filling.served import (
 from tests.support.filling.venues import fill_venues
 from tests.support.moving.prepared import Cluster
 from tests.support.paths import RELEASED, ROOT
-from tests.support.released.offered import public_interface
+from tests.support.released.offered import public_interface, released_interface
 from tests.support.released.questions import (
     get_operations,
     is_refusal,
@@ -276,10 +276,7 @@ def main(name: str) -> None:
     with new_recording(folder) as (unfinished, directory), hosting() as engines:
         asyncio.run(write_embedded(unfinished, directory))
         asyncio.run(write_cluster(unfinished, directory, engines))
-    before = {
-        line for file in folder.parent.glob("*/offered.txt") for line in file.read_text("utf-8").splitlines()
-    }
-    new = [line for line in public_interface() if line not in before]
+    new = sorted(set(public_interface()) - released_interface())
     (folder / "offered.txt").write_text("\n".join([*new, ""]), encoding="utf-8")
     sys.stdout.write(f"{folder}: {sum(file.stat().st_size for file in folder.iterdir()):,} bytes\n")
 

@@ -51,7 +51,8 @@ async def open_a_sale(server, sign_in_link):
     await owner.send(CONCERT)
     event = owner.page.url.path
     await owner.send({"action": "open"})
-    await owner.send(SELLER | {"tax": "none", "returning": "yes"}, f"{event}/opening")
+    await owner.send(SELLER, "/console/legal")
+    await owner.send({}, f"{event}/opening")
     return re.search(r'readonly value="(https://[^"]+)"', await owner.open(f"{event}/share"))[1]
 
 

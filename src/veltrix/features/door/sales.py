@@ -28,14 +28,13 @@ from veltrix.features.door.access import DoorAccess
 from veltrix.features.door.commands import DoorCommands, ignoring
 from veltrix.features.door.sale_schemas import DoorSaleIn, DoorSaleOut, DoorUndoIn
 from veltrix.features.door.ticket_list import DoorTicketReader
-from veltrix.features.door.walk_ins import SALE_PROBLEMS, buyer_faults, list_faults
 from veltrix.foundation.commands.consistent_reads import ConsistentReads
 from veltrix.foundation.commands.event_cache import CachedEvent
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.commands.submitter import CommandSubmitter
 from veltrix.foundation.records.restores import Pause, RestoreStore
 from veltrix.foundation.schemas.group_tickets import with_whole_groups
-from veltrix.foundation.schemas.registration_requests import check_line
+from veltrix.foundation.schemas.registration_requests import check_email, check_line
 from veltrix.foundation.web.operations import ORGANIZER, Idempotency, Operation
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpRequest, JsonResponse
@@ -45,6 +44,26 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 
 _PATH: Final = "/v1/events/{event}/door-sales"
+_SALE_PROBLEMS: Final = (
+    "unknown_event",
+    "scan_reused",
+    "upgrade_in_progress",
+    Refusal.EVENT_CANCELLED,
+    Refusal.EVENT_ENDED,
+    Refusal.NOT_OPEN,
+    Refusal.UNKNOWN_TICKET_TYPE,
+    Refusal.TICKET_TYPE_NOT_ON_SALE,
+    Refusal.NOT_ON_LIST,
+    Refusal.PARTY_TOO_LARGE,
+    Refusal.SLOT_NOT_OFFERED,
+    Refusal.ALREADY_REGISTERED,
+    Refusal.TICKETS_PER_PERSON,
+    Refusal.PAYMENT_REFUSED,
+    Refusal.FULL,
+    Refusal.ADDON_NOT_ALLOWED,
+    Refusal.PRICE_REFUSED,
+    Refusal.SEAT_NOT_OFFERED,
+)
 
 
 class _SaleRights(NamedTuple):
@@ -88,15 +107,15 @@ class DoorSaleOperations:
         idempotency=Idempotency.SCAN,
         example={"scan_id": "door-1-0004", "seats": [{"category": "regular"}], "paid_by": "terminal"},
         returns="The sale",
-        problems=(*SALE_PROBLEMS, Refusal.ADDON_NOT_ALLOWED, Refusal.PRICE_REFUSED, Refusal.SEAT_NOT_OFFERED),
+        problems=_SALE_PROBLEMS,
     )
     async def sell(
         self, request: HttpRequest, body: DoorSaleIn, cached_event: CachedEvent
     ) -> JsonResponse[DoorSaleOut]:
         spec = cached_event.event.spec
         faults = [
-            *buyer_faults(body.scan_id, body.name, body.email, self._settings),
-            *list_faults("/check_in_list", spec, body.check_in_list),
+            *_buyer_faults(body, self._settings),
+            *_list_faults(spec, body),
             *_ticket_type_faults(spec, body),
         ]
         if faults:
@@ -286,6 +305,20 @@ def offered_sources(spec: EventSpec) -> tuple[MoneySource, ...]:
     if spec.payment is None:
         return ()
     return DOOR_SOURCES if spec.payment.cash_at_door else (MoneySource.TERMINAL,)
+
+
+def _buyer_faults(body: DoorSaleIn, settings: LiveSettings) -> Iterator[FieldFault]:
+    yield from check_line("/scan_id", body.scan_id)
+    if body.name:
+        yield from check_line("/name", body.name)
+    if body.email:
+        yield from check_email("/email", body.email, settings.current.private_domains)
+
+
+def _list_faults(spec: EventSpec, body: DoorSaleIn) -> Iterator[FieldFault]:
+    if body.check_in_list and spec.check_in_list(body.check_in_list) is None:
+        expected = ", ".join(check_in_list.key for check_in_list in spec.all_check_in_lists())
+        yield FieldFault("/check_in_list", "wrong_value", {"expected": expected})
 
 
 def _ticket_type_faults(spec: EventSpec, body: DoorSaleIn) -> Iterator[FieldFault]:

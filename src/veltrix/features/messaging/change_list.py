@@ -26,7 +26,7 @@ from veltrix.domain import limits
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.notices import person_erased_by
 from veltrix.domain.orders.registration import Registration
-from veltrix.features.messaging.fact_feed import FeedPosition, decode_feed_cursor, encode_feed_cursor
+from veltrix.features.messaging.change_cursors import ChangeCursor, decode_cursor, encode_cursor
 from veltrix.features.registrations.rows import RegistrationRows
 from veltrix.formats.encoding.change_webhooks import (
     ChangeEvent,
@@ -54,8 +54,6 @@ _CHANGES_POLL_S: Final = 0.1  # while a strong read of the changes waits for fac
 _CHECKSUM_INDEX, _RECORD_LOG_INDEX, _FIRST_PARTITION_INDEX = range(3)
 """Indexes into a cursor's list of numbers: a checksum of the organizer and the last restore from backup, the
 position in the `RecordChangeLog`, and then one position per partition.
-
-The list reuses `FeedPosition`, so `cursor.last_seq(index)` reads any of these numbers.
 """
 _POSITIONS_PER_FACT: Final = 1024
 """The number of cursor positions reserved for each fact, since a page can end among its derived changes.
@@ -166,7 +164,7 @@ class ChangeListOperations:
             for change in changes
             if request.organizer_key.can_access_event(change.data.event or change.subject)
         ]
-        resume_cursor = encode_feed_cursor(cursor)
+        resume_cursor = encode_cursor(cursor)
         registrations = (
             await self._registrations(visible_changes, erased_people) if "expand" in query else UNSET
         )
@@ -189,7 +187,7 @@ class ChangeListOperations:
             raise Problem("unavailable").retry_after(1) from None
         return head.relayed_seq if head else 0
 
-    async def _start_position(self, organizer: str, query: Query, last_seqs: Sequence[int]) -> FeedPosition:
+    async def _start_position(self, organizer: str, query: Query, last_seqs: Sequence[int]) -> ChangeCursor:
         """Return the position at which the page begins.
 
         A restore reuses positions, so it invalidates all cursors.
@@ -197,8 +195,8 @@ class ChangeListOperations:
         restore = await self._restores.last()
         history_checksum = zlib.crc32(f"{organizer} {restore and restore.restored_ms}".encode())
         if query.get("cursor"):
-            cursor = decode_feed_cursor(query["cursor"])
-            if cursor.last_seq(_CHECKSUM_INDEX) != history_checksum:
+            cursor = decode_cursor(query["cursor"])
+            if cursor.at(_CHECKSUM_INDEX) != history_checksum:
                 raise Problem("bad_cursor")
             return cursor
         positions = [history_checksum]
@@ -209,7 +207,7 @@ class ChangeListOperations:
             positions.append(record_position)
             for partition, last_seq in enumerate(last_seqs):
                 positions.append(await self._position_at(since_ms, partition, last_seq))
-        return FeedPosition(seqs=positions)
+        return ChangeCursor(positions)
 
     async def _position_at(self, since_ms: int, partition: int, last_seq: int) -> int:
         """The position before the partition's first fact from this time on, by binary search."""
@@ -224,8 +222,8 @@ class ChangeListOperations:
                 high = middle
         return low * _POSITIONS_PER_FACT
 
-    async def _record_entries(self, organizer: str, cursor: FeedPosition) -> AsyncIterator[_Entry]:
-        for number in count(cursor.last_seq(_RECORD_LOG_INDEX) + 1):
+    async def _record_entries(self, organizer: str, cursor: ChangeCursor) -> AsyncIterator[_Entry]:
+        for number in count(cursor.at(_RECORD_LOG_INDEX) + 1):
             record = await self._change_log.get(organizer, number)
             if not record:
                 return
@@ -234,7 +232,7 @@ class ChangeListOperations:
             yield _Entry(at_ms, _RECORD_LOG_INDEX, number, body)
 
     async def _fact_entries(
-        self, organizer: str, cursor: FeedPosition, partition: int, last_seq: int, limit: int
+        self, organizer: str, cursor: ChangeCursor, partition: int, last_seq: int, limit: int
     ) -> AsyncIterator[_Entry]:
         """Yield a partition's entries after the cursor.
 
@@ -242,7 +240,7 @@ class ChangeListOperations:
         """
         source_index = _FIRST_PARTITION_INDEX + partition
         base_url, id_ranges = self._links.base_url, await self._restores.id_ranges()
-        after_seq = cursor.last_seq(source_index) // _POSITIONS_PER_FACT
+        after_seq = cursor.at(source_index) // _POSITIONS_PER_FACT
         read_size = 2
         while after_seq < last_seq and (
             facts := await self._queries.facts_of(organizer, partition, after_seq, read_size)
@@ -253,7 +251,7 @@ class ChangeListOperations:
                 # Index 0 is the fact itself, and the others are its derived changes.
                 for index in range(len(changes_of(numbered_fact)) + 1):
                     position = (numbered_fact.seq - 1) * _POSITIONS_PER_FACT + index + 1
-                    if position <= cursor.last_seq(source_index):
+                    if position <= cursor.at(source_index):
                         continue
                     if index:
                         body = encode_fact_change(numbered_fact, index, base_url, id_ranges)

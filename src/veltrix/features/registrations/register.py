@@ -274,9 +274,9 @@ class RegisterHandler:
         ),
     )
     async def register(self, request: HttpRequest) -> HttpResponse:
-        return await self.submit_registration(request, await self.parse_body(request))
+        return await self.submit_registration(request, await self._parse_body(request))
 
-    async def parse_body(self, request: HttpRequest) -> RegisterBody:
+    async def _parse_body(self, request: HttpRequest) -> RegisterBody:
         return await request.unsanitized_json(_decoder, self._settings.current.body_max_bytes)
 
     async def submit_registration(

@@ -1,4 +1,4 @@
-"""Facts as webhooks and `GET /v1/facts` publish them: CloudEvents 1.0 without personal data.
+"""Facts as webhooks and `GET /v1/changes` publish them: CloudEvents 1.0 without personal data.
 
 They have ids, states, tickets, prices, the organizer's reference and a URL for the rest. Names can only be
 fetched with an API key, so that an erased person is gone everywhere. These types are part of the API: fields

@@ -27,6 +27,7 @@ from veltrix.foundation.web.headers import REPLAYED
 from veltrix.foundation.web.operations import Operation
 from veltrix.foundation.web.problems import DecisionRef
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse, JsonResponse, Sendable
+from veltrix.foundation.web.url_repair import lenient_query
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.documents import Documents
@@ -145,7 +146,7 @@ class AuditLog:
             response = await handler(request)
             # A handler clears `request.key` if a registrant's secret link authorized the request instead.
             if request.key is not None and response.status < 300 and not request.is_dry_run:
-                self._add_from_response(request, operation.name, response)
+                self._add_from_response(request, operation, response)
             return response
 
         def dispatch(request: HttpRequest) -> Awaitable[Sendable]:
@@ -174,16 +175,19 @@ class AuditLog:
         )
         self._wake.set()
 
-    def _add_from_response(self, request: HttpRequest, operation: str, response: Sendable) -> None:
+    def _add_from_response(self, request: HttpRequest, operation: Operation, response: Sendable) -> None:
         if isinstance(response, HttpResponse) and REPLAYED in response.headers:
             return  # a retry, which changed nothing
         value = response.value if isinstance(response, JsonResponse) else None
+        action = operation.name
         # The same operation checks in and undoes a check-in, so only the response tells the two apart.
-        if operation == CHECK_IN and isinstance(value, CheckedIn) and value.checked_in_at is None:
-            operation = UNDO_CHECK_IN
+        if action == CHECK_IN and isinstance(value, CheckedIn) and value.checked_in_at is None:
+            action = UNDO_CHECK_IN
         target, event = _target_and_event(value)
+        if any(parameter.name == "event" for parameter in operation.query):
+            event = lenient_query(request.scope).get("event", event)
         self.add(
-            operation,
+            action,
             request.organizer_key,
             "/".join(request.params[name] for name in _TARGET_PARAMS if name in request.params) or target,
             request.params.get("event", event),

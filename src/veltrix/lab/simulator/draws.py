@@ -86,7 +86,7 @@ def _organizer_requests(
         ("POST", f"{event_path}/{status_action}", None),
         ("DELETE", event_path, None),
         ("POST", f"{event_path}/registrations", friend | {"seats": [ticket_type]}),
-        ("POST", f"{event_path}/walk-ins", ticket_type | {"scan_id": f"walk-in-{number}"}),
+        ("POST", f"{event_path}/door-sales", {"scan_id": f"walk-in-{number}", "seats": [ticket_type]}),
         ("PATCH", order_path, friend),
         ("PATCH", order_path, {"contact": {"name": "Flo"}}),
         ("POST", f"{order_path}/transfer", friend),

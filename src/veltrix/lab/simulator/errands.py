@@ -32,6 +32,7 @@ class Step(msgspec.Struct, forbid_unknown_fields=True):
     """One API call of an errand."""
 
     call: str
+    query: str = ""
     """The id of the API operation."""
     body: Any = None
     """The request body; by default the operation's documented example. A string is sent as a CSV file."""
@@ -115,7 +116,10 @@ class Errands:
             headers["content-type"] = CSV
         if operation.method != "GET":
             headers["idempotency-key"] = f"{ERRAND_KEY_PREFIX}{next(self._numbers):026d}"
-        request = operation.method, operation.path.format_map(values), body, headers
+        path = operation.path.format_map(values)
+        if step.query:
+            path += f"?{self._resolve(step.query, values)}"
+        request = operation.method, path, body, headers
         response = await ask_until_answered(self._cluster, random, BUYER, *request, empty={})
         if operation.method != "GET" and random.random() < REPEATED_SHARE:
             await ask_until_answered(self._cluster, random, BUYER, *request)

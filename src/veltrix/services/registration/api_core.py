@@ -1,6 +1,6 @@
-"""Lists the core API operations, which most integrations need, and the deprecated operations.
+"""Lists the core API operations, which most integrations need.
 
-The API documentation is grouped by these lists. `tests/fast/api/test_core.py` checks the core operations
+The API documentation is grouped by this list. `tests/fast/api/test_core.py` checks the core operations
 against stricter rules than the rest of the API.
 """
 
@@ -24,17 +24,3 @@ CORE_TOPICS: Final = {
 }
 """The space-separated ids of the core operations, by topic."""
 CORE: Final = frozenset(" ".join(CORE_TOPICS.values()).split())
-
-REPLACEMENTS: Final = {
-    "listFacts": "pollChanges",
-    "registerWalkIn": "sellAtDoor",
-    "importPayments": "importBankStatement",
-    "uploadPayments": "uploadBankStatement",
-    "getUploadedPayments": "getUploadedBankStatement",
-    "recordUploadedPayments": "importUploadedBankStatement",
-    "listPaymentQuestions": "listAllPaymentQuestions",
-    "recordQuestionedPayment": "recordPaymentQuestion",
-    "dismissQuestionedPayment": "dismissPaymentQuestion",
-    "reopenQuestionedPayment": "reopenPaymentQuestion",
-}
-"""Each deprecated operation with its replacement. Deprecated operations keep working."""

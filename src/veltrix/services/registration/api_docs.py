@@ -16,7 +16,7 @@ from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.foundation.web.url_repair import lenient_query
 from veltrix.pages.site.common.event_view import paragraphs
 from veltrix.pages.site.common.pages import Pages
-from veltrix.services.registration.api_core import CORE, CORE_TOPICS, REPLACEMENTS
+from veltrix.services.registration.api_core import CORE, CORE_TOPICS
 from veltrix.services.registration.openapi import OpenApiBuilder
 from veltrix.services.registration.openapi_enums import with_open_enums
 
@@ -47,20 +47,19 @@ class ApiDocs:
 
     @cached_property
     def _groups(self) -> list[tuple[str, list[dict[str, Any]]]]:
-        """The operations grouped for display: core topics, then other topics, then deprecated operations."""
+        """The operations grouped for display: core topics, then other topics."""
         topics = group_operations(self.description)
-        # The core and deprecated groups remove their operations from this, which leaves the others.
+        # The core groups remove their operations from this, which leaves the others.
         ungrouped = {operation["id"]: operation for _, operations in topics for operation in operations}
         core = [
             (f"Core: {topic}", [ungrouped.pop(name) for name in names.split()])
             for topic, names in CORE_TOPICS.items()
         ]
-        deprecated = [ungrouped.pop(name) for name in REPLACEMENTS]
         others = [
             (topic, [operation for operation in operations if operation["id"] in ungrouped])
             for topic, operations in topics
         ]
-        return [*core, *others, ("Deprecated", deprecated)]
+        return [*core, *others]
 
     @Operation(
         "GET", "/openapi.json", "openapi", "The description", documented=False, open_to=Audience.EVERYBODY

@@ -22,7 +22,6 @@ from veltrix.foundation.web.operations import BodySchema, Operation
 from veltrix.foundation.web.problem_codes import STATUS, problem_text
 from veltrix.foundation.web.problems import TYPE_PREFIX, ProblemBody
 from veltrix.ports.access import Scope
-from veltrix.services.registration.api_core import REPLACEMENTS
 from veltrix.services.registration.openapi_enums import name_constants
 from veltrix.services.registration.openapi_examples import ExampleBuilder, file_example, stream_example
 from veltrix.services.registration.openapi_schemas import OPERATION_CONDITIONS, merge_patch_schema, schemas_of
@@ -305,9 +304,6 @@ class OpenApiBuilder:
             "responses": self._responses(operation),
         }
         paragraphs = [operation.description] if operation.description else []
-        if replacement := REPLACEMENTS.get(operation.name):
-            entry["deprecated"] = True
-            paragraphs.insert(0, f"Deprecated: use `{replacement}`.")
         paragraphs.append(_access_sentence(operation))
         entry["description"] = "\n\n".join(paragraphs)
         key_security: list[dict[str, list[str]]] = [] if operation.scope is None else [{"organizer": []}]

@@ -50,7 +50,7 @@ TAG_DESCRIPTIONS: Final = {
 _PATH_PARTS: Final = {
     "Memberships": "/membership-lists /membership-codes /membership-proofs",
     "Followers": "/followers /follow-settings /sale-alerts /sign-ups",
-    "Bank statements": "/bank-statements /payment-questions /payments/uploads",
+    "Bank statements": "/bank-statements /payment-questions",
     "Time slots": "/slots",
     "Ticket types, codes and questions": "/categories /access-codes /questions",
     "Drafts and previews": "/drafts /v1/preview /{event}/preview /{series}/reschedule-impact",
@@ -68,8 +68,7 @@ _PATH_PARTS: Final = {
     "Applications": "/{ref}/approve /{ref}/decline",
     "Draws": "/{event}/draw",
     "Mail": "/{proof}/tickets /mail-limit",
-    "Check-in": "/check-ins /walk-ins /doors /door-payments /door-sales /door-refunds /door-summary"
-    " /attendance",
+    "Check-in": "/check-ins /doors /door-payments /door-sales /door-refunds /door-summary /attendance",
     "Printing": "/print-design /print-preview /badge /badges /certificates /attendance-list /answer-list",
     "Reports": "/summary /report-workbook /{event}/report /{event}/export /sales-report"
     " /sales-report-workbook",

@@ -52,17 +52,23 @@ async def test_helper_link_rejects_unknown_lists_and_a_past_expiry():
         assert [error["field"] for error in response.json()["errors"]] == ["/lists/0", "/expires_at"]
 
 
+def walk_in(scan_id, *, paid=True, count=1):
+    """Return the body of a sale whose tickets are checked in at once."""
+    seats = [{"category": "std"}] * count
+    return {"scan_id": scan_id, "seats": seats, "paid_by": "at_door" if paid else None, "check_in": True}
+
+
 async def test_walk_in_sale_is_idempotent_and_respects_capacity():
     async with running_platform(fast_settings()) as platform:
         event = await platform.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 1}])
         door = platform.client(await platform.new_key("door"))
-        path = f"/v1/events/{event}/walk-ins"
-        body = {"category": "std", "scan_id": "a", "paid": True}
+        path = f"/v1/events/{event}/door-sales"
+        body = walk_in("a")
         first = await door.post(path, json=body)
         assert first.status_code == 200, first.text
-        assert (first.json()["attendee"]["name"], first.json()["payment"]["due_minor"]) == ("Guest", 0)
+        assert (first.json()["tickets"][0]["name"], first.json()["due_minor"]) == ("Guest", 0)
         assert (await door.post(path, json=body)).json() == first.json()
-        assert (await door.post(path, json=body | {"paid": False})).json()["type"].endswith("scan_reused")
+        assert (await door.post(path, json=walk_in("a", paid=False))).json()["type"].endswith("scan_reused")
         second = await door.post(path, json=body | {"scan_id": "b"})
         assert second.json()["type"].endswith("full")
         rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
@@ -78,10 +84,10 @@ async def test_walk_in_is_checked_in_without_a_hold():
         for number, terms in enumerate(({"holds": {"ttl_s": 600}}, {"payment": {"transfer": transfer}})):
             event = await platform.open_event(**terms)
             for paid in (False, True):
-                body = {"category": "std", "scan_id": f"{number}{paid}", "paid": paid}
-                response = await door.post(f"/v1/events/{event}/walk-ins", json=body)
+                body = walk_in(f"{number}{paid}", paid=paid and "payment" in terms)
+                response = await door.post(f"/v1/events/{event}/door-sales", json=body)
                 assert response.status_code == 200, response.text
-                assert response.json()["checked_in_at"]
+                assert response.json()["tickets"][0]["checked_in_at"]
 
 
 async def test_undoing_a_walk_in_frees_the_seat_and_reverses_check_in_and_payment():
@@ -89,20 +95,20 @@ async def test_undoing_a_walk_in_frees_the_seat_and_reverses_check_in_and_paymen
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 1}])
         door = platform.client(await platform.new_key("door"))
-        path = f"/v1/events/{event}/walk-ins"
+        path = f"/v1/events/{event}/door-sales"
         for number, paid in enumerate((True, False, True)):
-            body = {"category": "std", "scan_id": f"sale {number}", "paid": paid}
-            sold = (await door.post(path, json=body)).json()
-            assert sold["checked_in_at"], "the only seat must be free again after an undo"
-            undone = await door.post(path, json=body | {"undo": True})
+            sold = (await door.post(path, json=walk_in(f"sale {number}", paid=paid))).json()
+            assert sold["tickets"][0]["checked_in_at"], "the only seat must be free again after an undo"
+            undo_path, undo = f"{path}/{sold['registration']}/undo", {"scan_id": f"undo {number}"}
+            undone = await door.post(undo_path, json=undo)
             assert undone.status_code == 200, undone.text
-            assert (undone.json()["seat"], undone.json()["checked_in_at"]) == (sold["seat"], None)
-            assert (await door.post(path, json=body | {"undo": True})).json() == undone.json()
+            assert (await door.post(undo_path, json=undo)).json() == undone.json()
         rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [
             (row["status"], row["payment"]["paid_minor"], row["payment"]["due_minor"]) for row in rows
         ] == [("cancelled", 0, 0)] * 3
-        unknown_sale = await door.post(path, json={"category": "std", "scan_id": "never", "undo": True})
+        assert [row["seats"][0]["checked_in_at"] for row in rows] == [None] * 3
+        unknown_sale = await door.post(f"{path}/reg_{'0' * 32}/undo", json={"scan_id": "never"})
         assert unknown_sale.json()["type"].endswith("unknown_registration")
 
 
@@ -111,15 +117,15 @@ async def test_group_walk_in_is_sold_checked_in_and_undone_as_one_order():
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 4}])
         door = platform.client(await platform.new_key("door"))
-        path = f"/v1/events/{event}/walk-ins"
-        body = {"category": "std", "scan_id": "family", "paid": True, "count": 4}
+        path = f"/v1/events/{event}/door-sales"
+        body = walk_in("family", count=4)
         sold = (await door.post(path, json=body)).json()
-        assert sold["payment"]["due_minor"] == 0
+        assert sold["due_minor"] == 0
         assert (await door.post(path, json=body)).json() == sold
         (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [bool(ticket["checked_in_at"]) for ticket in row["seats"]] == [True] * 4
         assert row["payment"]["paid_minor"] == 10000
-        assert (await door.post(path, json=body | {"undo": True})).status_code == 200
+        assert (await door.post(f"{path}/{row['id']}/undo", json={"scan_id": "undo"})).status_code == 200
         (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [ticket["checked_in_at"] for ticket in row["seats"]] == [None] * 4
         assert (row["status"], row["payment"]["paid_minor"]) == ("cancelled", 0)

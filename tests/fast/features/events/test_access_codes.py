@@ -45,7 +45,7 @@ async def test_a_code_is_never_stored_in_clear_text():
     async with running_platform() as platform:
         event = await platform.open_event(access_codes=SPEAKER_CODES)
         log = await read_command_log(platform)
-        facts = await platform.organizer.get("/v1/facts")
+        facts = await platform.organizer.get("/v1/changes")
         assert b'"encrypted"' in log
         assert facts.status_code == 200
         assert b"peaker" not in log + facts.content

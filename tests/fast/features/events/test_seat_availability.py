@@ -43,7 +43,7 @@ async def test_buyer_of_taken_seats_gets_the_nearest_free_ones_and_can_change_th
     plan = (await platform.public.get(f"/v1/events/{event}/spots")).json()
     assert (plan["hall"], list(b64decode(plan["taken"]))) == (HALL, [0b11010000, 0, 1])
     async with asyncio.timeout(30):
-        while '"spot":"Stalls/C/8"' not in (await platform.organizer.get("/v1/facts")).text:  # noqa: ASYNC110 - polls
+        while '"spot":"Stalls/C/8"' not in (await platform.organizer.get("/v1/changes")).text:  # noqa: ASYNC110 - polls
             await asyncio.sleep(POLL_S)
     cancelled = (await platform.public.post(f"{path}/cancel", json={})).json()
     assert "spot" not in cancelled["registration"]["seats"][0]

@@ -61,8 +61,8 @@ async def test_an_import_and_the_box_office_sell_to_anybody_without_a_limit(plat
     await import_file(platform, event, "name,email,category\nBo,bo@example.org,member\n")
     door = platform.client(await platform.new_key("door"))
     for scan_id in "ab":
-        body = {"category": "member", "scan_id": scan_id}
-        accepted(await door.post(f"/v1/events/{event}/walk-ins", json=body))
+        body = {"seats": [{"category": "member"}], "scan_id": scan_id}
+        accepted(await door.post(f"/v1/events/{event}/door-sales", json=body))
     assert [person[1] for person in await registered_people(platform, event)] == ["member"] * 3
 
 

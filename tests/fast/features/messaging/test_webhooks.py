@@ -192,7 +192,7 @@ async def test_reading_needs_a_key_and_writing_needs_write_scope(platform):
     assert (await reader.post("/v1/endpoints", json={"url": URL})).status_code == 403
     assert (await platform.public.get("/v1/endpoints")).status_code == 401
     assert (await platform.public.get("/v1/notices")).status_code == 401
-    assert (await platform.public.get("/v1/facts")).status_code == 401
+    assert (await platform.public.get("/v1/changes")).status_code == 401
 
 
 async def test_deleting_an_endpoint_deletes_its_secrets(platform):

@@ -83,7 +83,7 @@ async def test_statement_is_matched_by_mangled_references_and_recorded_once():
             second=bo["payment"]["reference"],
             broken=f"{broken[:4]} {broken[4:]}",
         )
-        path = f"/v1/events/{event}/payments"
+        path = f"/v1/bank-statements?event={event}"
         headers = {"content-type": "text/csv"}
 
         async def results(query=""):
@@ -94,7 +94,7 @@ async def test_statement_is_matched_by_mangled_references_and_recorded_once():
             return [(row["row"], row["result"]) for row in response.json()["payments"]]
 
         expected = [(3, "recorded"), (5, "recorded"), (6, "unmatched")]
-        assert await results("?dry_run=true") == [(3, "would_record"), (5, "would_record"), (6, "unmatched")]
+        assert await results("&dry_run=true") == [(3, "would_record"), (5, "would_record"), (6, "unmatched")]
         assert await results() == expected
         assert await results() == [(3, "known"), (5, "known"), (6, "unmatched")]
         listed = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
@@ -122,7 +122,7 @@ async def test_transfer_counts_once_across_pending_booked_and_reformatted_rows()
             statement,
         ):
             response = await platform.organizer.post(
-                f"/v1/events/{event}/payments", content=file, headers={"content-type": "text/plain"}
+                f"/v1/bank-statements?event={event}", content=file, headers={"content-type": "text/plain"}
             )
             results.append([row["result"] for row in response.json()["payments"]])
         assert results == [[], ["recorded"], ["known"], ["known"]]

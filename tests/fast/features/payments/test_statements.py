@@ -271,9 +271,10 @@ async def test_manual_and_door_reversals_are_listed():
         for body, due_minor in ((cash | {"scan_id": "a"}, 0), (cash | {"scan_id": "b", "undo": True}, 500)):
             response = await door.post(f"/v1/events/{event}/door-payments", json=body)
             assert response.json().get("due_minor") == due_minor, response.text
-        sale = {"category": "std", "scan_id": "c", "paid": True}
-        for body in (sale, sale | {"undo": True}):
-            response = await door.post(f"/v1/events/{event}/walk-ins", json=body)
+        sales = f"/v1/events/{event}/door-sales"
+        sale = {"seats": [{"category": "std"}], "scan_id": "c", "paid_by": "at_door", "check_in": True}
+        sold = (await door.post(sales, json=sale)).json()
+        response = await door.post(f"{sales}/{sold['registration']}/undo", json={"scan_id": "d"})
         assert amounts(await get_registration(platform, response.json()["registration"])) == {}
         assert [row["amount_minor"] for row in await get_items(platform, f"/v1/events/{event}/payments")] == [
             -500,

@@ -138,7 +138,7 @@ async def test_waiting_people_get_one_mail_with_the_note_of_their_own_slot():
         sent = await mails_after(harness, cancel_both())
         assert {name for name, text in sent.items() if "No guide." in text} == {"ada", "bob"}
         assert {name for name, text in sent.items() if "No light." in text} == {"cleo"}
-        facts = (await harness.platform.organizer.get("/v1/facts")).json()["items"]
+        facts = (await harness.platform.organizer.get("/v1/changes")).json()["items"]
         assert sum("registration.seat_cancelled" in fact["type"] for fact in facts) == 5
 
 
@@ -155,7 +155,7 @@ async def test_a_discontinued_type_gives_one_mail_one_correction_and_a_fact_per_
         )
         assert "Tickets were" in sent["ada"]
         assert len(await documents(event, order)) == 3
-        facts = (await harness.platform.organizer.get("/v1/facts")).json()["items"]
+        facts = (await harness.platform.organizer.get("/v1/changes")).json()["items"]
         assert sum(f"registration.{kind}" in fact["type"] for fact in facts) == 3
 
 

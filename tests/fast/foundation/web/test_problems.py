@@ -585,7 +585,7 @@ async def uploads_full(platform):
 
 
 async def unknown_payment(platform):
-    path = f"/v1/events/{await platform.open_event()}/payment-questions/pay_{'0' * 32}/dismiss"
+    path = f"/v1/payment-questions/pay_{'0' * 32}/dismiss"
     return await platform.organizer.post(path)
 
 

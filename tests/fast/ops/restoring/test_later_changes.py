@@ -633,11 +633,7 @@ async def test_changes_after_a_restore_have_new_ids_and_earlier_ones_keep_theirs
 
         async def ids():
             changes = (await site.api("GET", "/changes?limit=100&consistency=strong"))["items"]
-            facts, rows = (
-                (await site.api("GET", "/facts?limit=100"))["items"],
-                await site.api("GET", "/journal"),
-            )
-            assert {fact["id"] for fact in facts} <= {change["id"] for change in changes}
+            rows = await site.api("GET", "/journal")
             return {item["id"] for item in (*changes, *rows["items"])}
 
         async def work():

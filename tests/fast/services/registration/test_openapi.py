@@ -18,6 +18,7 @@ import pytest
 
 from tests.support.paths import GOLDEN
 from tests.support.platform import Platform, running_platform
+from tests.support.released.removed import REMOVED_OPERATIONS, REMOVED_SCHEMAS
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.orders.registration import VISIBLE_STATUSES
@@ -218,7 +219,8 @@ def test_names_from_the_first_release_still_exist():
         for path, methods in description["paths"].items()
         for method, operation in methods.items()
     }
-    for name, released in RELEASED["operations"].items():
+    for name in RELEASED["operations"].keys() - {removed.name for removed in REMOVED_OPERATIONS}:
+        released = RELEASED["operations"][name]
         route, operation = operations[name]
         assert route == released["at"]
         assert {parameter["name"] for parameter in operation["parameters"]} >= set(released["parameters"])
@@ -226,7 +228,8 @@ def test_names_from_the_first_release_still_exist():
         for status, media_types in released["answers"].items():
             assert set(operation["responses"][status].get("content", ())) >= set(media_types)
     schemas = description["components"]["schemas"]
-    for name, released in RELEASED["schemas"].items():
+    for name in RELEASED["schemas"].keys() - REMOVED_SCHEMAS:
+        released = RELEASED["schemas"][name]
         assert set(schemas[name].get("enum", schemas[name].get("properties", ()))) >= set(released), name
 
 

@@ -18,7 +18,7 @@ def prepare(site: Site) -> None:
     """Create objects for the common path parameters, and save this version's list of operations."""
     event = shop.open_event(site)
     order = shop.register(site, event, "Ada", "std", "vip", payment="transfer", invoice=shop.COMPANY)
-    shop.pay_by_bank(site, event, order, 110)
+    shop.pay_by_bank(site, order, 110)
     site.memory.notes["parameters"] = {
         "event": event.rpartition("/")[2],
         "ref": order.id,

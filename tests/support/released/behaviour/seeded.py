@@ -114,7 +114,7 @@ class Sale:
             if choose([True, False]):
                 site.api("POST", f"{order.path()}/refunds", refund)
         else:
-            shop.pay_by_bank(site, self.event, order, choose([40, 80, 110]))
+            shop.pay_by_bank(site, order, choose([40, 80, 110]))
 
     def _change(self, site: Site, order: shop.Order) -> None:
         choose = self.random.choice

@@ -77,9 +77,9 @@ def order_of(response: Json) -> Order:
     return Order(registration["id"], response["link"], registration["seats"][-1]["number"], reference)
 
 
-def pay_by_bank(site: Site, event: str, order: Order, euros: int) -> None:
+def pay_by_bank(site: Site, order: Order, euros: int) -> None:
     row = f"2031-03-04,{euros}.00,EUR,Kim Payer,{BUYER_IBAN},{order.reference}"
-    site.api("POST", f"{event}/payments", f"Date,Amount,Currency,Name,IBAN,Purpose\n{row}\n")
+    site.api("POST", "/v1/bank-statements", f"Date,Amount,Currency,Name,IBAN,Purpose\n{row}\n")
 
 
 def pay_online(site: Site, order: Order) -> str:

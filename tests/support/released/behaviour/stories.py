@@ -40,7 +40,7 @@ def refunds_by_bank(site: Site) -> None:
     """A script cancels a paid order, and refunds it by a file and manually."""
     event = shop.open_event(site)
     order = shop.register(site, event, "Ada", "std", payment="transfer")
-    shop.pay_by_bank(site, event, order, 40)
+    shop.pay_by_bank(site, order, 40)
     site.api("POST", f"{order.path()}/cancel", {})
     site.api("POST", f"{event}/refund-files", {})
     site.api("POST", f"{order.path()}/money-returns", {})
@@ -111,7 +111,7 @@ def send_same_name(site: Site) -> None:
 
 def cancel_event(site: Site) -> None:
     event = shop.open_event(site)
-    shop.pay_by_bank(site, event, shop.register(site, event, "Ada", "std", payment="transfer"), 40)
+    shop.pay_by_bank(site, shop.register(site, event, "Ada", "std", payment="transfer"), 40)
     shop.register(site, event, "Bob", "std", payment="at_door")
     site.api("POST", f"{event}/cancel")
 

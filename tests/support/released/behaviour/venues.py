@@ -104,7 +104,7 @@ def sell_at_box_office(site: Site) -> None:
     site.memory.notes["reservation"] = sell("reservation", "std", **shop.contact("Ada"))["registration"]
     mistake = sell("sale-by-mistake", "vip", paid_by="at_door")["registration"]
     site.api("POST", f"{event}/door-sales/{mistake}/undo", {"scan_id": "undo-mistake"})
-    site.api("POST", f"{event}/walk-ins", {"scan_id": "walk-in-1", "category": "std", "name": "Bob"})
+    sell("walk-in", "std", name="Bob", check_in=True)
 
 
 def close_box_office(site: Site) -> None:

@@ -260,20 +260,20 @@ async def test_the_verdict_can_be_read_without_a_new_restore(site):
         first_invoice_number = await site.sell(event, "Cy")
         assert await open_kinds() == ["bank_transfers"]
         rows = f"Date,Amount,Payer,Purpose\n2031-01-02,7.00,Bo,{reference}\n"
-        path = f"/v1/events/{event}"
+        path, questions = f"/v1/bank-statements?event={event}", f"/v1/payment-questions?event={event}"
         headers = {"content-type": "text/csv"}
-        assert (await site.organizer.post(f"{path}/payments", content=rows, headers=headers)).is_success
+        assert (await site.organizer.post(path, content=rows, headers=headers)).is_success
         assert await open_kinds() == ["unclear_transfers"]
-        (unmatched_payment,) = (await site.organizer.get(f"{path}/payment-questions")).json()["items"]
+        (unmatched_payment,) = (await site.organizer.get(questions)).json()["items"]
         response = await site.organizer.post(
-            f"{path}/payment-questions/{unmatched_payment['id']}/dismiss", json={}
+            f"/v1/payment-questions/{unmatched_payment['id']}/dismiss?event={event}", json={}
         )
         assert response.is_success, response.text
         reference = (await site.buy(event, "Eve"))["payment"]["reference"]
         day = datetime.now(UTC).date() + timedelta(days=2)
         rows = f"Date,Amount,Payer,Purpose\n{day},999.00,Eve,{reference}\n{day},33.00,Fay,Rent\n"
-        assert (await site.organizer.post(f"{path}/payments", content=rows, headers=headers)).is_success
-        assert len((await site.organizer.get(f"{path}/payment-questions")).json()["items"]) == 2
+        assert (await site.organizer.post(path, content=rows, headers=headers)).is_success
+        assert len((await site.organizer.get(questions)).json()["items"]) == 2
         assert (await check_restore(site.config)).passed
         assert (await site.sell(event, "Di")).split("-")[1] == first_invoice_number.split("-")[1]
     with (

@@ -3,8 +3,8 @@
 Usually one request sends and imports the file. A table whose columns are not recognized is uploaded first,
 stored encrypted for a day, and imported once the organizer has mapped its columns.
 
-Each handler has two routes, for one event and for all events; its `scope` says which. If a request is
-repeated with the same idempotency key, the method named by `replay` answers instead, and changes nothing.
+A request covers one event or all events; its `scope` says which. If a request is repeated with the same
+idempotency key, the method named by `replay` answers instead, and changes nothing.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.features.payments.bank.statement_import import StatementImporter, StatementReader
 from veltrix.features.payments.bank.statement_report import BankReport
 from veltrix.features.payments.bank.statement_scope import (
+    ONE_EVENT,
     EventScope,
     StatementScope,
     event_scope,
@@ -126,29 +127,16 @@ class StatementOperations:
         "POST",
         "/v1/bank-statements",
         "importBankStatement",
-        "Record the payments in a bank statement, for all events",
+        "Record the payments in a bank statement",
         ORGANIZER,
         "Accepts your bank's export: CSV, CAMT, MT940, a workbook, or a ZIP archive of these. Payments are "
         "matched by their reference. Ambiguous payments are queued for review. Sending the same or an "
-        "overlapping file again records nothing twice.",
+        "overlapping file again records nothing twice. With `event`, payments for other events are only "
+        "reported.",
         scope=Scope.WRITE,
         replay="_replay_statement",
         filters_by_event=True,
-        query=(_DRY_RUN,),
-        body=_STATEMENT_BODY,
-        returns="The result of each row",
-        problems=("unknown_event", "upgrade_in_progress"),
-    )
-    @Operation(
-        "POST",
-        "/v1/events/{event}/payments",
-        "importPayments",
-        "Record the payments in a bank statement, for one event",
-        ORGANIZER,
-        "Like `importBankStatement`. Payments for other events are only reported.",
-        scope=Scope.WRITE,
-        replay="_replay_statement",
-        query=(_DRY_RUN,),
+        query=(_DRY_RUN, ONE_EVENT),
         body=_STATEMENT_BODY,
         returns="The result of each row",
         problems=("unknown_event", "upgrade_in_progress"),
@@ -159,7 +147,7 @@ class StatementOperations:
         The replay of an idempotent request is always a dry run.
         """
         require_media_type(request.headers.get(b"content-type"), _MEDIA_TYPES)
-        dry_run = request.query("dry_run").get("dry_run", "false")
+        dry_run = request.query("dry_run", "event").get("dry_run", "false")
         if dry_run not in ("false", "true"):
             raise invalid_query("dry_run", "wrong_value", expected="false, true")
         scope = await self._scope(request)
@@ -178,21 +166,11 @@ class StatementOperations:
         "Upload a bank statement for column mapping",
         ORGANIZER,
         "For tables in which `importBankStatement` does not find the amounts. Nothing is recorded before"
-        " `importUploadedBankStatement`. The file is deleted after a day.",
+        " `importUploadedBankStatement`. The file is deleted after a day. Send the same `event`, or none,"
+        " in all requests about the file.",
         scope=Scope.WRITE,
         filters_by_event=True,
-        body=_STATEMENT_BODY,
-        returns="The file's columns",
-        problems=("unknown_event",),
-    )
-    @Operation(
-        "POST",
-        "/v1/events/{event}/payments/uploads",
-        "uploadPayments",
-        "Upload a bank statement for column mapping, for one event",
-        ORGANIZER,
-        "Like `uploadBankStatement`. Nothing is recorded before `recordUploadedPayments`.",
-        scope=Scope.WRITE,
+        query=(ONE_EVENT,),
         body=_STATEMENT_BODY,
         returns="The file's columns",
         problems=("unknown_event",),
@@ -215,8 +193,8 @@ class StatementOperations:
             event=event, about=event_files_subject(event), expires_ms=file.expires_ms,
         )  # fmt: skip
         await self._uploads.add(record)
-        path = f"/v1/events/{event}/payments/uploads" if scope.event else "/v1/bank-statements/uploads"
-        return created_response(_upload_out(upload_id, overview), f"{path}/{upload_id}")
+        location = f"/v1/bank-statements/uploads/{upload_id}" + (f"?event={event}" if scope.event else "")
+        return created_response(_upload_out(upload_id, overview), location)
 
     @Operation(
         "GET",
@@ -226,16 +204,7 @@ class StatementOperations:
         ORGANIZER,
         scope=Scope.WRITE,
         filters_by_event=True,
-        returns="The file's columns",
-        problems=("unknown_file",),
-    )
-    @Operation(
-        "GET",
-        "/v1/events/{event}/payments/uploads/{upload}",
-        "getUploadedPayments",
-        "Read the columns of a bank statement that was uploaded for one event",
-        ORGANIZER,
-        scope=Scope.WRITE,
+        query=(ONE_EVENT,),
         returns="The file's columns",
         problems=("unknown_event", "unknown_file"),
     )
@@ -253,19 +222,7 @@ class StatementOperations:
         scope=Scope.WRITE,
         replay="_replay_upload",
         filters_by_event=True,
-        example={"columns": {"A": "day", "B": "text", "C": "amount"}},
-        returns="The result of each row",
-        problems=("unknown_event", "unknown_file", "upgrade_in_progress"),
-    )
-    @Operation(
-        "POST",
-        "/v1/events/{event}/payments/uploads/{upload}/record",
-        "recordUploadedPayments",
-        "Record the payments in a bank statement that was uploaded for one event",
-        ORGANIZER,
-        "Like `importPayments`, with the columns that you choose.",
-        scope=Scope.WRITE,
-        replay="_replay_upload",
+        query=(ONE_EVENT,),
         example={"columns": {"A": "day", "B": "text", "C": "amount"}},
         returns="The result of each row",
         problems=("unknown_event", "unknown_file", "upgrade_in_progress"),

@@ -1,21 +1,25 @@
-"""Determines the events that a bank statement request covers: the event in its path, or all events that
-its API key may access.
+"""Determines the events that a bank statement request covers: the one in the parameter `event`, or all events
+that its API key may access.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from dataclasses import dataclass
+from typing import Final
+from urllib.parse import parse_qs
 
-from veltrix.features.events.operations import load_own_event
 from veltrix.features.registrations.order_rows.reader import OrderRows
 from veltrix.foundation.commands.event_cache import EventCache
+from veltrix.foundation.web.operations import QueryParam
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.ports.access import ApiKey
 from veltrix.ports.order_rows import EventTerms
 from veltrix.ports.paging import load_events
 from veltrix.ports.queries import Queries
+
+ONE_EVENT: Final = QueryParam("event", "Only for this event, instead of all events.", {"type": "string"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,8 +59,15 @@ class StatementScope(EventScope):
 
 async def event_scope(event_cache: EventCache, request: HttpRequest) -> EventScope:
     """Return the request's scope. Raises `Problem` unknown_event."""
-    event = (await load_own_event(event_cache, request)).event.id if "event" in request.params else ""
-    return EventScope(request.organizer_key, event)
+    key = request.organizer_key
+    # An empty value names an unknown event. Ignoring the value would widen the request to all events.
+    query = parse_qs(request.scope["query_string"].decode("latin-1"), keep_blank_values=True)
+    if ONE_EVENT.name not in query:
+        return EventScope(key, "")
+    event = (await event_cache.latest(query[ONE_EVENT.name][0])).event
+    if event.organizer != key.organizer or not key.can_access_event(event.id):
+        raise Problem("unknown_event")
+    return EventScope(key, event.id)
 
 
 async def statement_scope(queries: Queries, orders: OrderRows, scope: EventScope) -> StatementScope:

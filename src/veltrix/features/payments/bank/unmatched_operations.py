@@ -4,7 +4,7 @@ For example, €80 arrives without a payment reference, and the import suggests 
 name. The organizer answers by recording the payment as suggested, splitting it among registrations ("parts"),
 or dismissing it. The chosen parts are stored first, so that a retry completes an interrupted answer.
 
-Each operation has two routes, for one event and for all events; its `scope` says which.
+A request covers one event or all events; its `scope` says which.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from veltrix.features.payments.bank.statement_recording import (
     imported_transfer,
     transfer_command,
 )
-from veltrix.features.payments.bank.statement_scope import EventScope, event_scope
+from veltrix.features.payments.bank.statement_scope import ONE_EVENT, EventScope, event_scope
 from veltrix.features.payments.bank.unmatched_payments import (
     PAYMENTS_LOCK,
     PREFIX,
@@ -146,7 +146,6 @@ _ONLY_DISMISSED: Final = QueryParam(
     f"`true`: list the payments dismissed in the last {limits.DISMISSED_PAYMENT_DAYS} days instead.",
     {"type": "string", "enum": ["true", "false"]},
 )
-_LIST_QUERY: Final = (_ONLY_DISMISSED, CURSOR, limit_param(limits.PAYMENT_QUESTIONS_MAX))
 
 
 class UnmatchedPaymentOperations:
@@ -184,25 +183,13 @@ class UnmatchedPaymentOperations:
         "GET",
         "/v1/payment-questions",
         "listAllPaymentQuestions",
-        "List the payments that need review, for all events",
+        "List the payments that need review",
         ORGANIZER,
         "Ambiguous payments from bank statements: missing references, overpayments, small underpayments and"
         " possible duplicates.",
         scope=Scope.READ,
         filters_by_event=True,
-        query=_LIST_QUERY,
-        masks_ibans=True,
-        returns="The payments that need review",
-        problems=("bad_cursor",),
-    )
-    @Operation(
-        "GET",
-        "/v1/events/{event}/payment-questions",
-        "listPaymentQuestions",
-        "List the payments that need review, for one event",
-        ORGANIZER,
-        scope=Scope.READ,
-        query=_LIST_QUERY,
+        query=(ONE_EVENT, _ONLY_DISMISSED, CURSOR, limit_param(limits.PAYMENT_QUESTIONS_MAX)),
         masks_ibans=True,
         returns="The payments that need review",
         problems=("unknown_event", "bad_cursor"),
@@ -234,28 +221,14 @@ class UnmatchedPaymentOperations:
         "POST",
         "/v1/payment-questions/{payment}/record",
         "recordPaymentQuestion",
-        "Record a reviewed payment, for any event",
+        "Record a reviewed payment",
         ORGANIZER,
         "Records the payment as suggested, or for the given registrations. The parts must add up to the "
         "payment's amount.",
         scope=Scope.WRITE,
         replay="_replay_answer",
         filters_by_event=True,
-        example={},
-        body_required=False,
-        returns="The payment is recorded",
-        problems=(*_PROBLEMS, Refusal.PAYMENT_REFUSED),
-    )
-    @Operation(
-        "POST",
-        "/v1/events/{event}/payment-questions/{payment}/record",
-        "recordQuestionedPayment",
-        "Record a reviewed payment, for one event",
-        ORGANIZER,
-        "Records the payment as suggested, or for the given registrations. The parts must add up to the "
-        "payment's amount.",
-        scope=Scope.WRITE,
-        replay="_replay_answer",
+        query=(ONE_EVENT,),
         example={},
         body_required=False,
         returns="The payment is recorded",
@@ -268,25 +241,14 @@ class UnmatchedPaymentOperations:
         "POST",
         "/v1/payment-questions/{payment}/dismiss",
         "dismissPaymentQuestion",
-        "Dismiss a reviewed payment, for all events",
+        "Dismiss a reviewed payment",
         ORGANIZER,
-        "For a payment that belongs to no event, or is a duplicate. It is not queued for review again.",
+        "For a payment that belongs to no event, or is a duplicate. It is not queued for review again. With "
+        "`event`, the payment is dismissed only for that event.",
         scope=Scope.WRITE,
         replay="_replay_answer",
         filters_by_event=True,
-        returns="The payment is dismissed",
-        problems=_PROBLEMS,
-    )
-    @Operation(
-        "POST",
-        "/v1/events/{event}/payment-questions/{payment}/dismiss",
-        "dismissQuestionedPayment",
-        "Dismiss a reviewed payment, for one event",
-        ORGANIZER,
-        "For a payment that does not belong to this event, or is a duplicate. This event does not queue it "
-        "for review again.",
-        scope=Scope.WRITE,
-        replay="_replay_answer",
+        query=(ONE_EVENT,),
         returns="The payment is dismissed",
         problems=_PROBLEMS,
     )
@@ -297,22 +259,12 @@ class UnmatchedPaymentOperations:
         "POST",
         "/v1/payment-questions/{payment}/reopen",
         "reopenPaymentQuestion",
-        "Reopen a dismissed payment, of any event",
+        "Reopen a dismissed payment",
         ORGANIZER,
         scope=Scope.WRITE,
         replay="_replay_reopening",
         filters_by_event=True,
-        returns="The payment needs review again",
-        problems=("unknown_payment",),
-    )
-    @Operation(
-        "POST",
-        "/v1/events/{event}/payment-questions/{payment}/reopen",
-        "reopenQuestionedPayment",
-        "Reopen a dismissed payment of one event",
-        ORGANIZER,
-        scope=Scope.WRITE,
-        replay="_replay_reopening",
+        query=(ONE_EVENT,),
         returns="The payment needs review again",
         problems=("unknown_event", "unknown_payment"),
     )

@@ -100,13 +100,17 @@ class MemberApi:
         body: object = None,
         *,
         key: str = "",
+        query: Mapping[str, str] | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> _Response:
         """Send a request and decode the response as `response_type`."""
-        return msgspec.convert(await self._json(method, path, body, key=key, headers=headers), response_type)
+        response = await self._json(method, path, body, key=key, query=query, headers=headers)
+        return msgspec.convert(response, response_type)
 
-    async def post(self, path: str, body: object = None, *, key: str = "") -> None:
-        await self._json("POST", path, body, key=key)
+    async def post(
+        self, path: str, body: object = None, *, key: str = "", query: Mapping[str, str] | None = None
+    ) -> None:
+        await self._json("POST", path, body, key=key, query=query)
 
     async def put(self, path: str, body: object, *, version: int | None = None) -> None:
         await self._json("PUT", path, body, headers=_if_match(version))

@@ -73,7 +73,7 @@ class Basket:
                 continue
             # Keep a selected ticket type that is no longer on sale, so that the whole order is refused
             # instead of being sold in part.
-            if not is_sold_now(spec, ticket_type, now_ms, free_by_pool) and not self._count(ticket_type):
+            if not _is_sold_now(spec, ticket_type, now_ms, free_by_pool) and not self._count(ticket_type):
                 continue
             steps = price_steps(spec, ticket_type.key)
             slots = event_slots(spec, ticket_type.key)
@@ -224,7 +224,7 @@ class Basket:
         return tickets
 
 
-def is_sold_now(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: Mapping[str, int]) -> bool:
+def _is_sold_now(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: Mapping[str, int]) -> bool:
     """Whether the box office sells this ticket type now. `free` is the remaining capacity by pool key."""
     return is_offered(spec, ticket_type, now_ms, SalesChannel.BOX_OFFICE) and not is_past_step(
         spec, ticket_type, now_ms, free

@@ -35,7 +35,6 @@ from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.feature_interfaces import OnlineSales
 from veltrix.foundation.commands.holder_versions import verify_ticket
 from veltrix.foundation.schemas.registration_responses import (
-    CheckedIn,
     RegistrationOut,
     RegistrationView,
     format_timestamp,
@@ -48,8 +47,7 @@ from veltrix.foundation.web.requests import HttpRequest, HttpResponse, json_resp
 from veltrix.foundation.web.url_repair import lenient_query
 from veltrix.pages.console.common.pages import HTML, ConsolePages, PageGroup, faults_of
 from veltrix.pages.console.door.devices import Devices, Helper, no_access_page
-from veltrix.pages.console.door.legacy_sales import Sale, sale_settings
-from veltrix.pages.console.door.scans import Result, Scanner, Scans, ticket_json
+from veltrix.pages.console.door.scans import Scanner, Scans
 from veltrix.pages.console.door.slot_settings import row_titles, schedule_rule, slot_settings
 from veltrix.pages.site.common.pages import FORM_MEDIA_TYPES, SECURITY_HEADERS
 from veltrix.ports.errors import PortError
@@ -75,7 +73,6 @@ class SearchQuery(msgspec.Struct):
 _namesakes_decoder = msgspec.json.Decoder(Namesakes)
 _search_decoder = msgspec.json.Decoder(SearchQuery)
 _scans_decoder = msgspec.json.Decoder(Scans)
-_sale_decoder = msgspec.json.Decoder(Sale)
 
 
 def _page(method: str, path: str, name: str, open_to: Audience) -> Operation:
@@ -318,25 +315,6 @@ class HelperPages(PageGroup):
             200, qr_code(self._links.payer_page(registration)).svg().encode(), [*SECURITY_HEADERS], _SVG
         )
 
-    @_json_endpoint("POST", "sales", "sales")
-    async def sell(self, request: HttpRequest) -> HttpResponse:
-        """Make or undo a walk-in sale.
-
-        Only cached pages of release 0.8.0 and earlier call this (see `legacy_sales.py`).
-        """
-        helper = await self._devices.require_helper(request)
-        sale = await request.json(_sale_decoder, self.console.settings.current.body_max_bytes)
-        if not helper.may_use(sale.list):
-            return json_response(Result(sale.scan_id, "not_on_list"))
-        body = msgspec.to_builtins(sale)
-        try:
-            checked_in = await helper.api.call(
-                CheckedIn, "POST", f"/v1/events/{helper.cached_event.event.id}/walk-ins", body
-            )
-        except Problem as problem:
-            return json_response(await self._scanner.result_for_problem(helper, sale.scan_id, problem))
-        return json_response(Result(sale.scan_id, "out" if sale.undo else "in", ticket_json(checked_in)))
-
     @_page("GET", "/t/{code}/{ticket}", "ticket", Audience.TICKET_CODE)
     async def ticket(self, request: HttpRequest) -> HttpResponse:
         """Handle the URL in a ticket's QR code.
@@ -370,8 +348,6 @@ class HelperPages(PageGroup):
         language = self.console.language(request)
         spec = event.spec
         now_ms = self.console.clock.now_ms()
-        event_view = await self._queries.event(event.id)
-        free_seats_by_pool = {} if event_view is None else {pool.key: pool.free for pool in event_view.pools}
         currencies = [ticket_type.currency for ticket_type in spec.ticket_types]
         fmt = Formatter(language, now_ms)
         list_titles = _day_titles(spec, fmt) | row_titles(spec, fmt)
@@ -416,7 +392,6 @@ class HelperPages(PageGroup):
             # Whether the helper can check people in without choosing a list.
             "has_entrance": not (spec.days or spec.check_in_lists) and helper.may_use(None),
             **slot_settings(spec, language),
-            **sale_settings(spec, now_ms, free_seats_by_pool),
             # Whether the page offers payment by card terminal, in cash and online.
             "terminal": spec.payment is not None,
             "cash": spec.payment is not None and spec.payment.cash_at_door,

@@ -139,11 +139,11 @@ class Scanner:
         try:
             checked_in = await helper.api.call(CheckedIn, "POST", f"/v1/events/{event_id}/check-ins", body)
         except Problem as problem:
-            result = await self.result_for_problem(helper, scan.scan_id, problem)
+            result = await self._result_for_problem(helper, scan.scan_id, problem)
             if scan.offline and not scan.undo and result.result != RETRY_RESULT:
                 await self._record_offline_conflict(helper, scan, problem)
             return result
-        return Result(scan.scan_id, "out" if scan.undo else "in", ticket_json(checked_in))
+        return Result(scan.scan_id, "out" if scan.undo else "in", _ticket_json(checked_in))
 
     async def _pay(self, helper: Helper, scan: Scan) -> Result:
         """Record a cash payment. The result's `ticket` field contains the amount that is still owed."""
@@ -154,13 +154,13 @@ class Scanner:
                 DoorPaymentOut, "POST", f"/v1/events/{helper.cached_event.event.id}/door-payments", body
             )
         except Problem as problem:
-            result = await self.result_for_problem(helper, scan.scan_id, problem)
+            result = await self._result_for_problem(helper, scan.scan_id, problem)
             if scan.undo and result.result == RESULT_BY_PROBLEM_CODE[Refusal.PAYMENT_REFUSED]:
                 result.result = "no_cash"
             return result
         return Result(scan.scan_id, "unpaid" if scan.undo else "paid", msgspec.to_builtins(paid))
 
-    async def result_for_problem(self, helper: Helper, scan_id: str, problem: Problem) -> Result:
+    async def _result_for_problem(self, helper: Helper, scan_id: str, problem: Problem) -> Result:
         """Convert an API problem into a scan result, with details from its extra JSON fields (`members`)."""
         if problem.status >= 500 or problem.status == _TOO_MANY_REQUESTS:
             return Result(scan_id, RETRY_RESULT)
@@ -206,7 +206,7 @@ class Scanner:
         await self._devices.access.record_conflict(helper.cached_event, scan.scan_id, conflict)
 
 
-def ticket_json(checked_in: CheckedIn) -> dict[str, Any]:
+def _ticket_json(checked_in: CheckedIn) -> dict[str, Any]:
     """A checked-in ticket as the page shows it."""
     payment = checked_in.payment
     return {

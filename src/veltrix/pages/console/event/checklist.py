@@ -90,7 +90,7 @@ async def checklist_of(visitor: Visitor, event: EventOut, *, for_series: bool = 
     return Checklist(event, steps, opens, builder.is_test, visitor.new_key(), description)
 
 
-async def missing_seller_details(visitor: Visitor, event_id: str) -> list[str]:
+async def _missing_seller_details(visitor: Visitor, event_id: str) -> list[str]:
     """Return the seller fields that neither the event's nor the organizer's branding fills in."""
     brandings = visitor.console.brandings
     organizer = visitor.member.organizer
@@ -250,7 +250,7 @@ class _StepBuilder:
             if visitor.member.events
             else with_origin("/console/legal", self._event_path)
         )
-        if missing := await missing_seller_details(visitor, self._event.id):
+        if missing := await _missing_seller_details(visitor, self._event.id):
             parts = ", ".join(self._words["seller"][name] for name in missing)
             return self._step("seller", self._words["missing"].format(parts=parts), href, "to_do", "add")
         branding = await visitor.console.brandings.find(visitor.member.organizer, self._event.id)

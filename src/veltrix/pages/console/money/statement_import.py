@@ -23,9 +23,16 @@ from veltrix.pages.console.common.pages import (
     console_page,
 )
 from veltrix.pages.console.common.uploads import Upload, post_file, read_upload
-from veltrix.pages.console.money.views import FINANCES_PAGE, event_in_path, event_name, payments_page
+from veltrix.pages.console.money.views import (
+    FINANCES_PAGE,
+    event_in_path,
+    event_name,
+    event_query,
+    payments_page,
+)
 from veltrix.ports.access import Scope
 
+_API_PATH: Final = "/v1/bank-statements"
 _COLUMN_FAULTS: Final = frozenset({"no_amounts", "two_readings", "unknown_direction"})
 """The error codes after which the member is asked to map the columns by hand."""
 
@@ -58,8 +65,9 @@ class BankFilePages(PageGroup):
             "decimal": fields.get("decimal", ""),
             "dry_run": fields.get("action") != "record",
         }
+        path = f"{_upload_path(visitor)}/record"
         try:
-            report = await visitor.api.call(BankReport, "POST", f"{_upload_path(visitor)}/record", body)
+            report = await visitor.api.call(BankReport, "POST", path, body, query=event_query(visitor))
         except Problem as problem:
             return await _columns_dialog(visitor, fields, problem)
         if report.dry_run:
@@ -69,14 +77,15 @@ class BankFilePages(PageGroup):
 
 async def import_statement(visitor: Visitor, upload: Upload) -> HttpResponse:
     """Import a statement and show the report, or redirect to the column mapping page."""
-    query = {"dry_run": "true"} if upload.fields.get("action") == "check" else {}
+    query = event_query(visitor)
+    dry_run = {"dry_run": "true"} if upload.fields.get("action") == "check" else {}
     try:
         try:
-            report = await post_file(visitor, BankReport, _api_path(visitor), upload, query)
+            report = await post_file(visitor, BankReport, _API_PATH, upload, query | dry_run)
         except Problem as problem:
             if _COLUMN_FAULTS.isdisjoint(error.code for error in problem.errors):
                 raise
-            stored = await post_file(visitor, BankUploadOut, f"{_api_path(visitor)}/uploads", upload)
+            stored = await post_file(visitor, BankUploadOut, f"{_API_PATH}/uploads", upload, query)
             return visitor.redirect(f"{payments_page(visitor)}/files/{stored.id}")
     except Problem as problem:
         faults = visitor.fault_texts(problem) if upload.content else [visitor.text["files"]["missing"]]
@@ -128,7 +137,7 @@ def _outcome(visitor: Visitor, report: BankReport) -> Iterator[str]:
 async def _columns_dialog(
     visitor: Visitor, fields: Fields | None, problem: Problem | None = None, report: BankReport | None = None
 ) -> HttpResponse:
-    upload = await visitor.api.read(BankUploadOut, _upload_path(visitor))
+    upload = await visitor.api.read(BankUploadOut, _upload_path(visitor), **event_query(visitor))
     words = visitor.text["bank_file"]
     if fields is None:
         fields = {f"column.{column.column}": column.field or "" for column in upload.columns}
@@ -152,10 +161,5 @@ async def _columns_dialog(
     )
 
 
-def _api_path(visitor: Visitor) -> str:
-    event = visitor.request.params.get("event")
-    return f"/v1/events/{event}/payments" if event else "/v1/bank-statements"
-
-
 def _upload_path(visitor: Visitor) -> str:
-    return f"{_api_path(visitor)}/uploads/{quote(visitor.request.params['upload'])}"
+    return f"{_API_PATH}/uploads/{quote(visitor.request.params['upload'])}"

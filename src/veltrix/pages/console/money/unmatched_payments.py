@@ -21,9 +21,16 @@ from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.member_events import older_events_link
 from veltrix.pages.console.common.pages import Fields, Visitor
 from veltrix.pages.console.money.questions import transfer_question
-from veltrix.pages.console.money.views import event_in_path, event_options, paid_events, payments_page
+from veltrix.pages.console.money.views import (
+    event_in_path,
+    event_options,
+    event_query,
+    paid_events,
+    payments_page,
+)
 from veltrix.pages.kit.parts import Link
 
+_API_PATH: Final = "/v1/payment-questions"
 _MATCHES_SHOWN: Final = 10
 _AMOUNT_FIELD_PREFIX: Final = "amount."
 
@@ -38,20 +45,22 @@ class Candidate(NamedTuple):
 
 
 async def read_unmatched_payments(visitor: Visitor, *, dismissed: bool = False) -> PaymentQuestionList:
-    return await visitor.api.read(PaymentQuestionList, _api_path(visitor), dismissed=dismissed and "true")
+    return await visitor.api.read(
+        PaymentQuestionList, _API_PATH, dismissed=dismissed and "true", **event_query(visitor)
+    )
 
 
 async def resolve_unmatched_payment(visitor: Visitor, fields: Fields) -> None:
     """Record a payment as suggested or for the chosen people, or dismiss or reopen it. Raises `Problem`."""
-    path = f"{_api_path(visitor)}/{quote(fields.get('payment', ''))}"
+    path = f"{_API_PATH}/{quote(fields.get('payment', ''))}"
     action = fields.get("action", "")
     if action in ("dismiss", "reopen"):
-        await visitor.api.post(f"{path}/{action}", {})
+        await visitor.api.post(f"{path}/{action}", {}, query=event_query(visitor))
         return
     body: dict[str, Any] = {"accept_less": action == "accept"}
     if action == "divide":
         body["parts"] = _parse_split(fields, visitor.language)
-    await visitor.api.post(f"{path}/record", body)
+    await visitor.api.post(f"{path}/record", body, query=event_query(visitor))
 
 
 async def question_dialog(
@@ -109,11 +118,6 @@ async def _assign_dialog(
         fault_texts=visitor.fault_texts(problem),
         candidates=await _candidates(visitor, search_event_id, question, params),
     )
-
-
-def _api_path(visitor: Visitor) -> str:
-    event = visitor.request.params.get("event")
-    return f"/v1/events/{event}/payment-questions" if event else "/v1/payment-questions"
 
 
 async def _candidates(

@@ -14,6 +14,12 @@ from veltrix.pages.console.common.pages import Visitor
 FINANCES_PAGE: Final = "/console/finances"
 
 
+def event_query(visitor: Visitor) -> dict[str, str]:
+    """Return the query that limits an API request to the event in the page's path, if there is one."""
+    event = visitor.request.params.get("event")
+    return {"event": event} if event else {}
+
+
 def payments_page(visitor: Visitor) -> str:
     """Return the path of the current event's Money tab, or of the Finances page if the URL names no event."""
     event = visitor.request.params.get("event")

@@ -45,13 +45,10 @@ class EventPreset(NamedTuple):
 _WAITLIST: Final = {"waitlist": {"size": 100}}
 _DIET: Final = Question("diet", "choice", ("everything", "vegetarian", "vegan"), per_ticket=True)
 _EXPERIENCE: Final = Question("experience", "choice", ("nothing", "little", "much"), per_ticket=True)
-_TWO_PRICES: Final = (PresetTicketType("regular"), PresetTicketType("reduced", price_percent=50))
 
 PRESETS: Final[Mapping[str, EventPreset]] = {
     "free": EventPreset(hours=3, seats=50, settings=_WAITLIST),
     "other": EventPreset(hours=3, seats=100, settings=_WAITLIST),
-    "meetup": EventPreset(hours=3, seats=50, settings=_WAITLIST),
-    "talk": EventPreset(hours=2, seats=100, tickets=_TWO_PRICES, settings=_WAITLIST),
     "conference": EventPreset(
         hours=9,
         seats=200,
@@ -59,7 +56,6 @@ PRESETS: Final[Mapping[str, EventPreset]] = {
         questions=(Question("company"), _DIET),
         settings={**_WAITLIST, "attendee_names": True},
     ),
-    "concert": EventPreset(hours=3, seats=200, tickets=_TWO_PRICES, settings={"returning": False}),
     "course": EventPreset(
         hours=2, seats=12, questions=(Question("phone", "phone"), _EXPERIENCE), settings=_WAITLIST
     ),
@@ -70,13 +66,9 @@ PRESETS: Final[Mapping[str, EventPreset]] = {
     "tours": EventPreset(hours=2, seats=15, settings=_WAITLIST),
 }
 SINGLE_EVENT_PRESETS: Final = ("free", "other", "conference")
-"""The presets offered for a single event.
-
-Only forms of earlier releases send `meetup`, `talk` or `concert`.
-"""
+"""The presets offered for a single event."""
 FREE_PRESET: Final = "free"
-DEFAULT_PRESET: Final = "meetup"
-"""The preset that applies if the form names no known preset."""
+"""The preset of a free event. It also applies if the form names no known preset."""
 
 
 def preset_settings(

@@ -20,7 +20,6 @@ from veltrix.foundation.web.problems import Problem
 from veltrix.pages.console.common.forms import price_of, slugify
 from veltrix.pages.console.common.pages import Fields, Visitor
 from veltrix.pages.console.setup.event_presets import (
-    DEFAULT_PRESET,
     FREE_PRESET,
     PRESETS,
     early_bird_end,
@@ -72,7 +71,7 @@ def build_event_body(fields: Fields, now: datetime) -> dict[str, Any]:
     title = fields.get("title", "")
     price = _price(fields)
     languages = languages_of(fields)
-    preset_name = fields["kind"] if fields.get("kind") in PRESETS else DEFAULT_PRESET
+    preset_name = fields["kind"] if fields.get("kind") in PRESETS else FREE_PRESET
     times = parse_start_and_end(fields)
     zone = fields.get("time_zone", "")
     is_online = fields.get("join_url", "").strip() and not fields.get("venue", "").strip()
@@ -129,7 +128,7 @@ def parse_start_and_end(fields: Fields) -> dict[str, str]:
     begins, ends = fields.get("begins", ""), fields.get("ends", "")
     with suppress(ValueError, OverflowError, TypeError):
         start = datetime.fromisoformat(begins)
-        preset = PRESETS.get(fields.get("kind", ""), PRESETS[DEFAULT_PRESET])
+        preset = PRESETS.get(fields.get("kind", ""), PRESETS[FREE_PRESET])
         end = datetime.fromisoformat(ends) if ends else start + timedelta(hours=preset.hours)
         next_day = end + timedelta(days=1)
         if end < start and end.date() == start.date() and next_day - start <= _OVERNIGHT_MAX:

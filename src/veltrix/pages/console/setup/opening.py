@@ -15,7 +15,7 @@ from veltrix.features.series.update_operations import LaterDates
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse, Sendable
 from veltrix.pages.console.common.confirmation import ask_confirmation, has_confirmed
-from veltrix.pages.console.common.events import event_json, is_paid, read_event
+from veltrix.pages.console.common.events import event_json, read_event
 from veltrix.pages.console.common.pages import (
     Fields,
     PageGroup,
@@ -25,7 +25,6 @@ from veltrix.pages.console.common.pages import (
     on_problem,
 )
 from veltrix.pages.console.event.checklist import checklist_of
-from veltrix.pages.console.setup.opening_answers import save_answers
 from veltrix.pages.console.setup.series_updates import change_dates
 from veltrix.pages.console.setup.share import change_preview_link
 from veltrix.ports.access import Scope
@@ -62,16 +61,11 @@ class OpeningPages(PageGroup):
         if checklist.is_test and not has_confirmed(fields):
             return ask_confirmation(visitor, event, fields, "open_test", people=0)
         with on_problem(_dialog, visitor, fields):
-            # The form of release 0.7 also submits the seller, VAT and refund settings.
-            if "tax" in fields and is_paid(event):
-                await save_answers(visitor, event, fields)
-                checklist = await checklist_of(visitor, await read_event(visitor))
             if checklist.to_do:
                 refusal = await _dialog(visitor, fields)
                 refusal.status = _HTTP_UNPROCESSABLE
                 return refusal
-            # The "+" makes the idempotency key differ from the key that `save_answers` uses.
-            await visitor.api.post(f"/v1/events/{event.id}/open", key=f"{fields.get('key', '')}+")
+            await visitor.api.post(f"/v1/events/{event.id}/open", key=fields.get("key", ""))
             if fields.get("all") and event.series:
                 series_fields = fields | {"event": event.id, "what": "open"}
                 return await change_dates(visitor, event.series, series_fields)

@@ -128,34 +128,6 @@ class SettingsPages(PageGroup):
             return ask_confirmation(visitor, event, fields, "remove_question", people=0)
         return await _save(visitor, fields, "question")
 
-    @console_form("/events/{event}/settings", "saveSettings", Scope.WRITE)
-    async def save_all(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Handle the form of release 0.7, which submits all settings at once."""
-        return await _save(visitor, fields, part="")
-
-    @console_form("/events/{event}/programme", "saveProgramme", Scope.WRITE)
-    async def save_programme(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Handle the programme form of release 0.7.
-
-        Its rows have no keys, so concurrent edits cannot be merged.
-        """
-        event = await read_event(visitor)
-        if fields.get(VERSION, str(event.version)) != str(event.version):
-            raise Problem("precondition_failed")
-        current = fields_of(event_json(event), visitor.offered_languages)
-        keys = {
-            name: text
-            for name, text in current.items()
-            if SETTINGS_DIALOGS["item"].has_field(name) and name.endswith(".key")
-        }
-        return await _save(visitor, fields | keys, "item")
-
-    @console_form("/events/{event}/privacy", "savePrivacy", Scope.WRITE)
-    async def save_retention(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Handle the data retention form of release 0.7."""
-        # `delete` is the checkbox "delete answers after `kept_days`". Browsers omit it when it is unchecked.
-        return await _save(visitor, {"delete": "", "kept_days": fields.pop("days", "")} | fields, "retention")
-
 
 def _requested_part(visitor: Visitor) -> str:
     part = visitor.request.params["part"]
@@ -165,16 +137,13 @@ def _requested_part(visitor: Visitor) -> str:
 
 
 async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
-    """Merge and save the fields, retrying on version conflicts.
-
-    If `part` is empty, errors appear in the dialog that contains their field.
-    """
+    """Merge and save the fields, retrying on version conflicts."""
     for attempt in range(_MAX_SAVE_ATTEMPTS):
         event = await read_event(visitor)
         merged = _merge(visitor, fields, event)
         if not merged.is_conflict_free:
-            return await _dialog_with_errors(
-                visitor, event, part, merged, EDIT_CONFLICT_PROBLEM, conflict_messages(visitor, merged)
+            return await _dialog(
+                visitor, event, part, merged.fields, EDIT_CONFLICT_PROBLEM, conflict_messages(visitor, merged)
             )
         patch = patch_of(_with_row_action(merged.fields, part), event_json(event), visitor.offered_languages)
         try:
@@ -188,7 +157,7 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
             faults = {
                 _field_for_pointer(pointer, patch): text for pointer, text in visitor.faults(problem).items()
             }
-            return await _dialog_with_errors(visitor, event, part, merged, problem, faults)
+            return await _dialog(visitor, event, part, merged.fields, problem, faults)
         # The organizer saved a programme item and asked to add another.
         if part == "item" and "again" in fields:
             return await _next_programme_item_dialog(visitor, await read_event(visitor), fields)
@@ -285,7 +254,7 @@ def _with_row_action(fields: Fields, part: str) -> Fields:
     `row`.
     """
     action = fields.get("action", "")
-    row_letter = SETTINGS_DIALOGS[part].row_letter if part else ""
+    row_letter = SETTINGS_DIALOGS[part].row_letter
     if not (action and row_letter):
         return fields
     row = row_number(fields, row_letter, fields.get("row", ""))
@@ -339,24 +308,6 @@ async def _next_programme_item_dialog(visitor: Visitor, event: EventOut, saved: 
     return await _dialog(visitor, event, "item", {"added": "1", f"r{len(event.programme)}.day": day})
 
 
-async def _dialog_with_errors(
-    visitor: Visitor,
-    event: EventOut,
-    part: str,
-    merged: MergeResult,
-    problem: Problem,
-    faults: Mapping[str, str],
-) -> HttpResponse:
-    if not part:
-        parts_with_errors = (
-            name
-            for name, dialog in SETTINGS_DIALOGS.items()
-            if not dialog.row_letter and any(map(dialog.has_field, faults))
-        )
-        part = next(parts_with_errors, "details")
-    return await _dialog(visitor, event, part, merged.fields, problem, faults)
-
-
 async def _dialog(
     visitor: Visitor,
     event: EventOut,
@@ -365,23 +316,12 @@ async def _dialog(
     problem: Problem | None = None,
     faults: Mapping[str, str] | None = None,
 ) -> HttpResponse:
-    """Render a dialog. Edits and errors of other dialogs' fields (see `save_all`) are carried along."""
+    """Render a dialog. Errors in fields that it does not show appear at its top."""
     dialog = SETTINGS_DIALOGS[part]
     current = fields_of(event_json(event), visitor.offered_languages)
     faults = faults or {}
     fields = current | submitted
-    other_edits = [
-        (field, text)
-        for field, text in submitted.items()
-        if text != current.get(field, "")
-        and not dialog.has_field(field)
-        and any(other.has_field(field) for other in SETTINGS_DIALOGS.values())
-    ]
-    dialog_fields = {
-        field: text
-        for field, text in current.items()
-        if dialog.has_field(field) or field in dict(other_edits)
-    }
+    dialog_fields = {field: text for field, text in current.items() if dialog.has_field(field)}
     # Hidden fields. `SEEN` holds hashes of the stored values, by which saving detects concurrent edits.
     hidden_fields = {
         SEEN: field_hashes(dialog_fields, event.version),
@@ -405,7 +345,6 @@ async def _dialog(
         back=_return_url(event, part, submitted),
         changed="added" in submitted,
         state=hidden_fields,
-        carried=other_edits,
         fields=fields,
         faults=faults,
         other_faults=[
@@ -430,9 +369,7 @@ def _prefix_dialog_title(visitor: Visitor, field: str, fault: str) -> str:
 
 
 def _return_url(event: EventOut, part: str, fields: Fields) -> str:
-    page = (
-        "" if fields.get("from") in ("overview", "first_price") else SETTINGS_DIALOGS[part or "details"].page
-    )
+    page = "" if fields.get("from") in ("overview", "first_price") else SETTINGS_DIALOGS[part].page
     return f"/console/events/{event.id}{page}"
 
 

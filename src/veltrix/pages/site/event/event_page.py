@@ -617,15 +617,9 @@ def _has_changed_price_step(current: Quote, tickets: Sequence[str]) -> bool:
 def _shown_total_minor(
     view: EventView, values: dict[str, str], applied: AppliedCode | None, fmt: Formatter
 ) -> int:
-    """Return the total that the buyer saw.
-
-    Forms from earlier releases have no `total` field. Their total is recomputed, using the number of
-    remaining access code uses that the form recorded.
-    """
+    """Return the total that the buyer saw or, if the form names none, the current total."""
     if (total_minor := whole_number(values.get("total", ""))) is not None:
         return total_minor
-    if applied is not None and applied.left is not None:
-        applied = applied._replace(left=max(applied.left, whole_number(values.get("code_left", "")) or 0))
     return quote_form(view, values, _ticket_types(values), applied, fmt).total_minor
 
 

@@ -40,7 +40,7 @@ from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.operations import Idempotency, Operation
 from veltrix.foundation.web.problem_responses import problem_response
 from veltrix.foundation.web.problems import Problem
-from veltrix.foundation.web.requests import HttpRequest, HttpResponse, json_response, media_type
+from veltrix.foundation.web.requests import HttpRequest, HttpResponse, json_response, require_media_type
 from veltrix.pages.site.common.forms import apply_quantities, read_form, register_body_from_form
 from veltrix.pages.site.common.pages import FORM_MEDIA_TYPES
 from veltrix.pages.site.common.ticket_types import would_be_waitlisted
@@ -270,9 +270,8 @@ class QueuedRegistrationOperations:
         return self._hub.admit(source, "")
 
     async def _read_order(self, request: HttpRequest) -> RegisterBody:
-        """Parse the submitted order form, or the JSON body that pages of earlier releases send."""
-        if media_type(request.headers.get(b"content-type")) not in FORM_MEDIA_TYPES:
-            return await self._register.parse_body(request)
+        """Parse the submitted order form."""
+        require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
         values = read_form(await request.body(self._settings.current.body_max_bytes))
         spec = (await self._event_cache.find(request.params["event"])).event.spec
         apply_quantities(values, spec)

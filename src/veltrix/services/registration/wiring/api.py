@@ -15,7 +15,6 @@ from veltrix.features.door.checkin import CheckInOperations
 from veltrix.features.door.refunds import DoorRefundOperations
 from veltrix.features.door.sales import DoorSaleOperations
 from veltrix.features.door.summary import DoorSummaryOperations
-from veltrix.features.door.walk_ins import WalkInOperations
 from veltrix.features.events.beacon_status import BeaconOperations
 from veltrix.features.events.code_batches import AccessCodeOperations
 from veltrix.features.events.draw_files import DrawFileOperations
@@ -27,7 +26,6 @@ from veltrix.features.imports.seating_plans import SeatingPlanOperations
 from veltrix.features.journal.finances import FinanceOperations
 from veltrix.features.journal.operations import JournalOperations
 from veltrix.features.messaging.change_list import ChangeListOperations
-from veltrix.features.messaging.fact_feed import FactFeedOperations
 from veltrix.features.messaging.mail_accounts import MailAccountOperations
 from veltrix.features.messaging.mail_forecast import MailForecastOperations
 from veltrix.features.messaging.mail_templates import MailTemplateOperations
@@ -399,7 +397,6 @@ def _door(base: Foundation, features: Features) -> list[object]:
             base.ports.queries, base.ports.clock, base.links, base.submitter, base.stores.restores
         ),
         features.door_lists,
-        WalkInOperations(base.ports.queries, base.settings, base.submitter, features.door_access),
         DoorSaleOperations(
             base.ports.queries,
             base.stores.restores,
@@ -504,7 +501,6 @@ def _notification(base: Foundation, features: Features) -> list[object]:
             base.event_cache,
             base.registration_rows,
         ),
-        FactFeedOperations(base.ports.log, base.ports.queries, base.settings, base.stores.restores),
         SuppressionOperations(base.ports.clock, notification, hashes, base.stores.lifted_suppressions),
         features.mails.bounces,
     ]

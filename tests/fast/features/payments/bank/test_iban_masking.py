@@ -52,7 +52,7 @@ async def create_bank_data(platform):
         iban=UNMATCHED_PAYMENT_IBAN, reference=f"Gift from {format_iban(IBAN_IN_PURPOSE)}"
     )
     await platform.organizer.post(
-        f"{refund_client.path}/payments", content=statement, headers={"content-type": "text/csv"}
+        refund_client.statements_path, content=statement, headers={"content-type": "text/csv"}
     )
     people = [ada["id"], bo["id"]]
     return {"event": [refund_client.event], "ref": people, "registration": people, "file": [file["id"]]}

@@ -172,7 +172,7 @@ async def test_the_report_names_unreadable_amounts_and_dates():
         event = await platform.open_event(**TRANSFER_PAYMENT)
         rows = ["2026-12-04,Ina,about 25.00", "2026-12-04,Tom,9.00", "####,Eva,8.00"]
         response = await platform.organizer.post(
-            f"/v1/events/{event}/payments?dry_run=true",
+            f"/v1/bank-statements?event={event}&dry_run=true",
             content="\n".join(["Date,Name,Amount", *rows]).encode(),
             headers={"content-type": "text/csv"},
         )

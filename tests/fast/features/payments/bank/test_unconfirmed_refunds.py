@@ -147,10 +147,10 @@ async def test_a_bank_transfer_is_matched_by_an_invoice_number_with_a_range():
         (invoice,) = (await platform.organizer.get(f"/v1/registrations/{cy}/invoices")).json()["items"]
         rows = f"Date,Amount,Payer,Purpose\n2031-01-02,119.00,X,{invoice['number']}\n"
         rows += "2031-01-03,119.00,Y,PARTY-0003\n"
-        path = f"/v1/events/{event}"
+        path = f"/v1/bank-statements?event={event}"
         headers = {"content-type": "text/csv"}
-        assert (await platform.organizer.post(f"{path}/payments", content=rows, headers=headers)).is_success
-        questions = (await platform.organizer.get(f"{path}/payment-questions")).json()["items"]
+        assert (await platform.organizer.post(path, content=rows, headers=headers)).is_success
+        questions = (await platform.organizer.get(f"/v1/payment-questions?event={event}")).json()["items"]
         assert sorted(cy in str(question) for question in questions) == [False, True]
 
 
@@ -194,7 +194,7 @@ async def test_the_task_to_upload_statements_ends_with_an_upload():
 
         await simulate_restore(platform)
         assert await due_after("/v1/bank-statements?dry_run=true") == [True, True]
-        assert await due_after(f"/v1/events/{events[0]}/payments") == [False, True]
+        assert await due_after(f"/v1/bank-statements?event={events[0]}") == [False, True]
         assert await due_after("/v1/bank-statements") == [False, False]
         await simulate_restore(platform)
         assert await due_after() == [True, True]

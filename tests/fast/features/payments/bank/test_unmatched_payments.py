@@ -6,14 +6,18 @@ cents paid, cents due). An unpaid order is "held". The provider `practice` is te
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
 from tests.support.invoices.business import SELLER
-from tests.support.payments.questions import CSV, EventPaymentsClient
+from tests.support.payments.questions import CSV, EventPaymentsClient, statement
 from tests.support.payments.shop import buy_in_test_mode, create_held_order, start_online_payment
 from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import running_platform
+from veltrix.foundation.web.authentication import new_api_key
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
+from veltrix.ports.access import Scope
 
 pytestmark = pytest.mark.extended
 
@@ -48,7 +52,7 @@ async def test_manually_recorded_payment_is_not_recorded_again(payments_client: 
 async def test_dry_run_changes_nothing_and_has_the_same_summary(payments_client: EventPaymentsClient):
     ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada")
     rows = (f"{ada['payment']['reference']};25,00", "Spende;10,00", f"{ada['payment']['reference']};25,00")
-    dry_run = await payments_client.import_statement(*rows, query="?dry_run=true")
+    dry_run = await payments_client.import_statement(*rows, query="&dry_run=true")
     assert [row["result"] for row in dry_run["payments"]] == ["would_record", "unmatched", "question"]
     assert dry_run["dry_run"] is True
     assert await payments_client.questions() == []
@@ -214,13 +218,49 @@ async def test_one_transfer_for_two_events_is_recorded_in_parts(payments_client:
 
 async def test_foreign_currency_is_listed_but_excluded_from_totals(payments_client: EventPaymentsClient):
     text = "Date,Purpose,Amount,Currency\n2031-01-04,Gift,12.50,CHF\n2031-01-04,Gift,1.00,EUR\n"
-    path = f"/v1/events/{payments_client.event}/payments"
+    path = f"/v1/bank-statements?event={payments_client.event}"
     report = (await payments_client.platform.organizer.post(path, content=text.encode(), headers=CSV)).json()
     assert [(row["amount_minor"], row["currency"]) for row in report["payments"]] == [
         (1250, "CHF"),
         (100, "EUR"),
     ]
     assert (report["summary"]["questions"], report["summary"]["questions_minor"]) == (2, 100)
+
+
+async def test_only_an_event_that_the_key_may_access_can_be_named(payments_client: EventPaymentsClient):
+    platform, event = payments_client.platform, payments_client.event
+    await payments_client.import_statement("Gift;25,00")
+    (question,) = await payments_client.questions()
+    file = {"content": statement("2031-01-04,25.00,Ada,,Gift"), "headers": CSV}
+    upload = await platform.organizer.post(f"/v1/bank-statements/uploads?event={event}", **file)
+    assert (await platform.organizer.get(upload.headers["location"])).json() == upload.json()
+    upload_path = f"/v1/bank-statements/uploads/{upload.json()['id']}"
+    key, secret = new_api_key("acme", [Scope.WRITE], platform.entropy, platform.clock)
+    platform.add_member_key(key, [await platform.open_event()])
+    restricted = platform.client(secret)
+    stranger = platform.client(await platform.new_key("write", organizer="other"))
+    for client, named in ((restricted, event), (stranger, event), (platform.organizer, "")):
+        for method, path, body in (
+            ("POST", "/v1/bank-statements", file),
+            ("POST", "/v1/bank-statements/uploads", file),
+            ("GET", upload_path, {}),
+            ("POST", f"{upload_path}/record", {"json": {"columns": {"B": "amount"}}}),
+            ("GET", "/v1/payment-questions", {}),
+            *(
+                ("POST", f"/v1/payment-questions/{question['id']}/{action}", {"json": {}})
+                for action in ("record", "dismiss", "reopen")
+            ),
+        ):
+            response = await client.request(method, path, params={"event": named}, **body)
+            assert response.json()["type"].endswith("unknown_event"), path
+
+
+async def test_the_audit_log_lists_an_import_under_its_event(payments_client: EventPaymentsClient):
+    platform = payments_client.platform
+    await payments_client.import_statement("Gift;25,00")
+    await asyncio.sleep(5)  # entries are stored in batches
+    query = {"event": payments_client.event, "operation": "importBankStatement"}
+    assert len((await platform.organizer.get("/v1/audit-log", params=query)).json()["items"]) == 1
 
 
 async def test_suggestion_is_withdrawn_once_the_registration_is_paid(payments_client: EventPaymentsClient):

@@ -172,7 +172,7 @@ async def test_a_payment_without_a_reference_is_suggested_for_all_dates():
     async with invoicing_platform() as platform:
         _, ids, payments = await book_course_by_transfer(platform)
         await payments.import_statement("pottery;150,00")
-        path = f"/v1/events/{payments.event}/payment-questions"
+        path = "/v1/payment-questions"
         (question,) = (await platform.organizer.get(path)).json()["items"]
         assert [(item["registration"], item["due_minor"]) for item in question["suggestion"]] == [
             (ids[0], 15000)

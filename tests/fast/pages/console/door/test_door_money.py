@@ -103,8 +103,6 @@ async def test_disabling_cash_blocks_cash_payments_and_sales():
         cash = {"scan_id": "1", "scanned_at": NOW, "registration": order["id"], "cash_minor": 2500}
         response = await phone.post(f"/door/{event}/scans", json={"scans": [cash]})
         assert response.json()["results"][0]["result"] == "no_payment"
-        sale = {"scan_id": "2", "category": "std", "paid": True}
-        assert (await phone.post(f"/door/{event}/sales", json=sale)).json()["result"] == "no_payment"
         cashier = Browser(phone)
         assert 'value="at_door"' not in await cashier.open(f"/door/{event}/box-office")
         await cashier.send({"n.std": "1", "action": "at_door"})
@@ -193,8 +191,6 @@ async def test_the_door_does_not_offer_an_early_price_that_is_over():
         phone, _ = await sign_in_phone(platform, sign_in, event)
         page = await phone.get(f"/door/{event}/box-office")
         assert re.findall(r'name="n\.(\w+)"', page.text) == ["std"]
-        settings = (await phone.get(f"/door/{event}/settings")).json()
-        assert [ticket["key"] for ticket in settings["sale"]] == ["std"]
 
 
 async def test_door_sale_to_a_group_spans_price_steps_up_to_capacity():
@@ -206,16 +202,6 @@ async def test_door_sale_to_a_group_spans_price_steps_up_to_capacity():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(pools=pools, categories=steps, payment={"at_door": True})
         phone, _ = await sign_in_phone(platform, sign_in, event)
-        tickets = (await phone.get(f"/door/{event}/settings")).json()["sale"][0]["seats"]
-        assert [ticket["price_minor"] for ticket in tickets] == [1500, 2000, 2000]
-        sale = {
-            "category": "early",
-            "count": 3,
-            "scan_id": "1",
-            "steps": [ticket["key"] for ticket in tickets],
-        }
-        for body, result in (sale, "in"), (sale | {"undo": True}, "out"):
-            assert (await phone.post(f"/door/{event}/sales", json=body)).json()["result"] == result
         cashier = Browser(phone)
         assert "3 left" in await cashier.open(f"/door/{event}/box-office")
         assert "€55" in await cashier.send({"n.early": "3", "action": "preview"})

@@ -65,8 +65,6 @@ async def test_a_link_sells_and_refunds_only_with_that_right(may_sell, may_refun
         event, main_cashier = await open_box_office(platform)
         helper = await Cashier.join(platform, event, may_sell=may_sell, may_refund=may_refund)
         assert bool(await helper.offered_ticket_types()) == bool(await helper.sell("std")) == may_sell
-        walk_in = await helper.client.post(f"/door/{event}/sales", json={"category": "std", "scan_id": "1"})
-        assert (walk_in.json()["result"] == "in") == may_sell
         reservation, _ = await main_cashier.sell("std", action="reserve")
         assert await helper.post(f"/sales/{reservation}", {"action": "undo"}) == may_sell
         assert await helper.refund((await main_cashier.sell("std"))[1]) == may_refund
@@ -134,7 +132,8 @@ async def test_single_day_link_refunds_but_no_longer_sells_after_day_is_cancelle
         assert await main_cashier.offered_ticket_types() == ["fri", "all"]
         assert not await main_cashier.sell("fri", "sat")
         door = platform.client(await platform.new_key("door"))
-        walk_in = await door.post(f"/v1/events/{event}/walk-ins", json={"category": "sat", "scan_id": "1"})
+        sale = {"seats": [{"category": "sat"}], "scan_id": "1"}
+        walk_in = await door.post(f"/v1/events/{event}/door-sales", json=sale)
         assert walk_in.json()["type"].endswith("category_not_on_sale")
         assert (await helper.refund(friday), await helper.refund(saturday)) == (False, True)
 

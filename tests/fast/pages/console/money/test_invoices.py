@@ -20,7 +20,7 @@ from tests.support.invoices.business import (
     register_buyer,
     request_invoice,
 )
-from tests.support.platform import EVENT, local_today, new_idempotency_key, order_body
+from tests.support.platform import local_today, new_idempotency_key, order_body
 from veltrix.ports.members import Role
 
 BOOKS_PAGE = "/console/finances/books"
@@ -140,17 +140,6 @@ async def test_vat_exemption_needs_a_reason_in_setup_and_before_opening():
         assert "has no VAT, and invoices must say why" in text
         reason = "No VAT under § 19 UStG."
         assert reason in await owner.send(SELLER | {"action": "save", "exempt": reason})
-        await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        draft = (
-            await platform.organizer.post("/v1/events", json=EVENT | TAXED_EVENT | {"slug": "next"})
-        ).json()["id"]
-        path = f"/console/events/{draft}/opening"
-        await owner.open(path)
-        answers = {"tax": "none", "returning": "no", "address": "Quay Street 1", "name": "Harbour"}
-        answers |= dict.fromkeys(("imprint", "privacy", "terms"), "https://www.example.org/")
-        assert "a reason why none is due" in await owner.send(answers, path)
-        await owner.send(answers | {"exempt": reason}, path)
-        assert owner.page.url.query == b"done=event_open", owner.page.text
         details = (await platform.organizer.get("/v1/invoice-details")).json()
         assert (details["exempt"], details["street"]) == (reason, SELLER["street"])
 

@@ -18,6 +18,7 @@ from tests.support.console.jobs import figures, wait_for_job_page
 from tests.support.invoices.business import SELLER, TAXED_EVENT, post_payment
 from tests.support.platform import local_today, order_body
 from tests.support.registrations.history import record_mail_notices
+from tests.support.released.removed import REMOVED_OPERATIONS
 from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import addressees
 from veltrix.formats.texts import CONSOLE_LANGUAGES, texts
@@ -257,6 +258,10 @@ async def test_every_audit_operation_and_history_fact_has_a_label():
         for language in CONSOLE_LANGUAGES:
             labels = texts(language, "console")
             assert audited_operations - labels["changes"].keys() == set(), language
+            # Stored entries still name the removed operations.
+            assert {old.name for old in REMOVED_OPERATIONS if old.method == "POST"} <= labels[
+                "changes"
+            ].keys()
             assert {kind for kind in FactKind if kind.startswith(("reg", "seat"))} <= labels[
                 "happened"
             ].keys()

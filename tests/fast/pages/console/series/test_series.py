@@ -415,11 +415,12 @@ async def test_all_drafts_of_a_series_open_at_once():
         await ada.open(unescape(re.search(r'href="([^"]*what=open[^"]*)"', page)[1]))
         assert ada.page.url.path == f"/console/events/{event}/opening"
         assert "3 dates go on sale" in ada.page.text
-        answers = SELLER | {"tax": "included", "returning": "no", f"also.{occurrences[3]['event']}": "1"}
+        answers = {f"also.{occurrences[3]['event']}": "1"}
         assert re.search(r'name="also[^>]* checked', await ada.send(answers)), (
-            "the form must keep the ticked date when it asks for the missing VAT rate"
+            "the form must keep the ticked date when it asks for the missing seller"
         )
-        assert "going on sale" in await ada.send(answers | {"percent": "19"}), "no further step is needed"
+        await complete_terms_of_sale(platform, event)
+        assert "going on sale" in await ada.send(answers), "no further step is needed"
         await wait_for_series(platform, series)
         # `by_hand` marks a date that was edited individually.
         assert [occurrence["by_hand"] for occurrence in await fetch_dates(platform, series)] == [
@@ -440,6 +441,16 @@ async def test_all_drafts_of_a_series_open_at_once():
         assert "what=open" not in await ada.open(f"/console/series/{series}")
 
 
+async def complete_terms_of_sale(platform, event):
+    """Name the seller, add 19% VAT to the regular ticket, and rule out cancellations."""
+    for response in (
+        await platform.organizer.put("/v1/branding", json=SELLER),
+        await platform.organizer.patch(f"/v1/events/{event}/categories/std", json={"tax_percent": 19}),
+        await platform.organizer.patch(f"/v1/events/{event}", json={"returning": False}),
+    ):
+        assert response.is_success, response.text
+
+
 async def test_opening_settings_of_one_date_can_be_applied_to_later_open_dates():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
@@ -447,8 +458,9 @@ async def test_opening_settings_of_one_date_can_be_applied_to_later_open_dates()
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=3", "open": True}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
+        await complete_terms_of_sale(platform, event)
         await ada.open(f"/console/events/{event}/opening")
-        page = await ada.send(SELLER | {"tax": "included", "percent": "19", "returning": "no"})
+        page = await ada.send({})
         assert f'href="/console/series/{series}/later?event={event}"' in page
         page = await ada.open(f"/console/series/{series}/later?event={event}")
         assert changed_fields(page) == {

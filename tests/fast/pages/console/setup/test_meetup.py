@@ -76,7 +76,7 @@ async def test_a_further_ticket_shares_the_room_and_each_limit_changes_alone():
 async def test_online_guests_pay_the_regular_price_and_not_at_the_door():
     async with running_console() as (platform, _, sign_in):
         owner, warning = await sign_in(), "Online guests cannot pay at the door"
-        event = await create(platform, owner, kind="talk", price="10", currency="EUR", pay="at_door")
+        event = await create(platform, owner, kind="conference", price="10", currency="EUR", pay="at_door")
         assert warning in owner.page.text
         ticket_types = (await event.call("GET"))["categories"]
         prices = {each["title"]["values"]["en"]: each["price"]["amount_minor"] for each in ticket_types}

@@ -1,6 +1,6 @@
 """Tests the console's form for a new event: defaults, validation, preview and opening the sale.
 
-The chosen `kind` (talk, conference and so on) is a template that supplies ticket types and questions.
+The chosen `kind` (free, conference and so on) is a template that supplies ticket types and questions.
 `build_event_body` converts form fields to the API request body. `sign_in()` returns a team member's simulated
 browser, and `platform.organizer` is an API client.
 """
@@ -20,7 +20,7 @@ from veltrix.pages.console.setup.event_presets import PRESETS
 from veltrix.pages.console.setup.new_event import build_event_body, parse_start_and_end
 
 NEW_EVENT_FORM = {
-    "kind": "talk",
+    "kind": "other",
     "title": "Müller's Dev Days",
     "begins": "2031-06-10T09:00",
     "ends": "2031-06-10T17:30",
@@ -40,13 +40,11 @@ async def test_event_is_created_as_draft_and_opened_in_console():
         assert ada.page.url.query == b"done=created"
         event = ada.page.url.path.rpartition("/")[2]
         await ada.send({"action": "open"})
-        await ada.send(SELLER | {"tax": "none", "returning": "yes"}, f"/console/events/{event}/opening")
+        await ada.send(SELLER, "/console/legal")
+        await ada.send({}, f"/console/events/{event}/opening")
         created = (await platform.public.get(f"/v1/events/{event}")).json()
         assert (created["status"], created["slug"]) == ("open", "muellers-dev-days")
-        assert [ticket_type["price"]["amount_minor"] for ticket_type in created["categories"]] == [
-            19950,
-            9900,  # the template for talks adds a reduced ticket
-        ]
+        assert [ticket_type["price"]["amount_minor"] for ticket_type in created["categories"]] == [19950]
         assert created["pools"] == [{"key": "all", "capacity": 1000}]
         assert "Müller&#39;s Dev Days" in await ada.open("/console")
 

@@ -1,7 +1,7 @@
 """Tests the console's checklist for opening a sale, and previews of a draft event.
 
 `PAID` is an event with a €50 ticket and a free one, and `SELLER` holds the legal details required to sell.
-The field `returning` says whether buyers may cancel. The payment provider `practice` is test mode.
+The payment provider `practice` is test mode.
 `sign_in()` returns a team member's simulated browser, and `platform.organizer` is an API client.
 """
 
@@ -41,24 +41,6 @@ async def test_paid_event_needs_seller_details_once_before_opening():
         assert "Who sells" not in await ada.open(f"/console/events/{other}/opening")
 
 
-async def test_opening_form_of_the_previous_release_still_opens_an_event():
-    """The previous release submits seller, VAT and refund terms in one form."""
-    async with running_console() as (platform, _, sign_in):
-        ada = await sign_in()
-        event = (await platform.organizer.post("/v1/events", json=PAID)).json()["id"]
-        await ada.open(f"/console/events/{event}/opening")
-        await ada.send(SELLER | {"tax": "included"})
-        assert ada.page.status_code == 422
-        await ada.send(
-            SELLER | {"tax": "included", "percent": "7.5", "returning": "no", "returning_until": "24"}
-        )
-        assert ada.page.url.query == b"done=event_open", ada.page.text
-        stored = (await platform.organizer.get(f"/v1/events/{event}")).json()
-        assert (stored["status"], stored["returning"], stored["returning_until"]) == ("open", False, None)
-        assert [ticket_type["tax_percent"] for ticket_type in stored["categories"]] == [7.5, 0]
-        assert SELLER.items() <= (await platform.organizer.get("/v1/branding")).json().items()
-
-
 async def test_preview_uses_event_branding_and_is_private_to_its_organizer():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
@@ -72,11 +54,7 @@ async def test_preview_uses_event_branding_and_is_private_to_its_organizer():
             assert (await platform.organizer.post(f"/v1/preview?event={other}", json=PAID)).status_code == 404
 
 
-async def test_opening_keeps_the_tax_of_each_ticket():
-    """The entered rate replaces only the highest rate.
-
-    The seller's address comes from the invoice details.
-    """
+async def test_the_sellers_address_comes_from_the_invoice_details():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         await platform.wait_for_rules_adoption()
@@ -85,37 +63,9 @@ async def test_opening_keeps_the_tax_of_each_ticket():
             "/v1/invoice-details", json=details | {"country": "DE", "vat_id": "DE123456788"}
         )
         assert saved.status_code == 200, saved.text
-        tickets = [
-            {"key": title.lower(), "title": title, "price": {"amount_minor": price}, "tax_percent": tax}
-            for title, price, tax in (("Ball", 50, 19), ("Dinner", 50, 7), ("Course", 50, 0), ("Free", 0, 0))
-        ]
-        event = (await platform.organizer.post("/v1/events", json=PAID | {"categories": tickets})).json()[
-            "id"
-        ]
-        path = f"/console/events/{event}/opening"
-        text = await ada.open(path)
+        event = (await platform.organizer.post("/v1/events", json=PAID)).json()["id"]
+        text = await ada.open(f"/console/events/{event}/opening")
         assert "Missing: " in text and "address" not in text.partition("Missing: ")[2].partition("<")[0]
-        await ada.send(SELLER | {"tax": "included", "percent": "20", "returning": "no"}, path)
-        stored = (await platform.organizer.get(f"/v1/events/{event}")).json()
-        assert [ticket_type["tax_percent"] for ticket_type in stored["categories"]] == [20, 7, 0, 0]
-
-
-@pytest.mark.parametrize(("tax", "rates"), [("none", (0, 0)), ("included", (20, 7))])
-async def test_a_part_of_a_price_keeps_its_rate_only_if_tax_is_due(tax, rates):
-    """Otherwise invoices would show VAT for the food, which the organizer does not charge."""
-    async with running_console() as (platform, _, sign_in):
-        ada = await sign_in()
-        food = {"title": "Food", "amount_minor": 3000, "tax_percent": 7}
-        dinner = {"key": "dinner", "price": {"amount_minor": 5000}, "tax_percent": 19, "tax_parts": [food]}
-        event = (await platform.organizer.post("/v1/events", json=PAID | {"categories": [dinner]})).json()[
-            "id"
-        ]
-        path = f"/console/events/{event}/opening"
-        await ada.open(path)
-        await ada.send(SELLER | {"tax": tax, "percent": "20", "returning": "no"}, path)
-        [ticket] = (await platform.organizer.get(f"/v1/events/{event}")).json()["categories"]
-        [part] = ticket["tax_parts"]
-        assert (ticket["tax_percent"], part["tax_percent"]) == rates
 
 
 async def test_checklist_warns_of_missing_provider_and_of_test_mode():
@@ -147,12 +97,12 @@ async def test_opening_with_provider_test_key_needs_confirmation():
         response = await platform.organizer.post("/v1/events", json=PAID | {"payment": {"online": {}}})
         event = response.json()["id"]
         path = f"/console/events/{event}/opening"
+        await platform.organizer.put("/v1/branding", json=SELLER)
         await ada.open(path)
-        answers = SELLER | {"tax": "none", "returning": "no"}
-        confirmation = await ada.client.post(path, data=ada.hidden_fields() | answers)
+        confirmation = await ada.client.post(path, data=ada.hidden_fields())
         assert "Open the sale with a test key?" in confirmation.text
         assert (await platform.organizer.get(f"/v1/events/{event}")).json()["status"] == "draft"
-        await ada.send(answers, path)
+        await ada.send({}, path)
         assert ada.confirmation.startswith("Open the sale with a test key?")
         assert (await platform.organizer.get(f"/v1/events/{event}")).json()["status"] == "open"
         assert "Test mode: no real money moves." in (await platform.public.get(f"/e/{event}")).text
@@ -175,11 +125,8 @@ async def test_urls_are_accepted_without_a_scheme():
     """People type www.example.org, which browsers would reject in an input of type `url`."""
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
-        event = (await platform.organizer.post("/v1/events", json=PAID)).json()["id"]
-        path = f"/console/events/{event}/opening"
-        assert 'type="url"' not in await ada.open(path)
-        typed = SELLER | {"imprint": "www.example.org/imprint"}
-        await ada.send(typed | {"tax": "none", "returning": "no"}, path)
+        assert 'type="url"' not in await ada.open("/console/legal")
+        await ada.send(SELLER | {"imprint": "www.example.org/imprint"})
         assert (await platform.organizer.get("/v1/branding")).json()["imprint"] == SELLER["imprint"]
         assert 'type="url"' not in await ada.open("/console/legal/imprint")
 

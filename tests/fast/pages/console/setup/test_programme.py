@@ -1,7 +1,6 @@
 """Editing an event's programme in the console, and showing it on the public page.
 
-Form fields are prefixed with their row (`r0`, `r1`), and `was` is the index of the existing item that a row
-edits. `form_of` returns the current field values of a page.
+Form fields are prefixed with their row (`r0`, `r1`). `form_of` returns the current field values of a page.
 """
 
 from __future__ import annotations
@@ -19,19 +18,16 @@ TALK = {
 }
 
 
-async def test_programme_table_is_saved_sorted_with_translations_and_without_empty_rows():
-    """Release 0.7 submitted the whole programme as one table. Times after midnight sort last."""
+async def test_programme_is_saved_sorted_with_translations():
+    """Times after midnight sort last."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(programme=[TALK])
         member = await sign_in()
-        await member.open(f"/console/events/{event}/settings/item")
-        form_input = {
-            "r0.was": "0", "r0.title": "Welcome", "r0.time": "09:30", "r0.details": "",
-            "r1.title": "Dance", "r1.time": "00:30", "r1.details": "",
-            "r2.title": "Dinner", "r2.time": "19:00", "r2.details": "Ship",
-            "r3.title": "", "r3.time": "", "r3.details": "",
-        }  # fmt: skip
-        await member.send(form_input, f"/console/events/{event}/programme")
+        for row, (title, time) in enumerate((("Dance", "00:30"), ("Dinner", "19:00")), start=1):
+            await member.open(f"/console/events/{event}/settings/item")
+            page = await member.send({f"r{row}.title": title, f"r{row}.time": time})
+        talk_url, _, _ = re.findall(r'href="([^"]+row=[^"]+)"', page)
+        await member.send(form_of(await member.open(talk_url)) | {"r0.title": "Welcome", "r0.details": ""})
         assert "Saved." in await member.confirm_translations()
         programme = (await platform.public.get(f"/v1/events/{event}")).json()["programme"]
         assert [item["title"]["values"][item["title"]["default"]] for item in programme] == [

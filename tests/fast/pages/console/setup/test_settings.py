@@ -1,8 +1,7 @@
 """Tests the console dialogs for an event's settings: saving, validation and concurrent edits.
 
-Each dialog edits one `part` of the settings. The single large form of release 0.7, whose fields `fields_of`
-builds, is still accepted. `q0.` prefixes the first question's fields and `back.0.` the first refund step's.
-`passing_on` allows ticket transfers, and `returning` lets buyers cancel.
+Each dialog edits one `part` of the settings. `q0.` prefixes the first question's fields and `back.0.` the
+first refund step's. `passing_on` allows ticket transfers, and `returning` lets buyers cancel.
 
 `sign_in()` returns a team member's simulated browser, and `platform.organizer` is an API client.
 """
@@ -16,8 +15,6 @@ from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.platform import order_body
 from veltrix.formats.encoding.public_facts import rfc3339
-from veltrix.foundation.web.form_merging import field_hashes
-from veltrix.pages.console.setup.event_patches import fields_of
 from veltrix.pages.console.setup.settings_dialogs import SETTINGS_DIALOGS
 from veltrix.ports.members import Role
 
@@ -65,14 +62,6 @@ async def read_event(platform, event):
     return (await platform.organizer.get(f"/v1/events/{event}")).json()
 
 
-async def legacy_form_fields(platform, event):
-    """Return the initial fields of the single settings form of release 0.7."""
-    stored_event = await read_event(platform, event)
-    fields = fields_of(stored_event)
-    version = str(stored_event["version"])
-    return fields | {"version": version, "seen": field_hashes(fields, version)}
-
-
 async def save_dialog(member, event, part, form_input):
     """Open a dialog, type into it and save."""
     page = await member.open(f"/console/events/{event}/settings/{part}")
@@ -89,43 +78,31 @@ async def test_saving_the_unchanged_page_changes_nothing():
         event = await platform.open_event(**FULL_EVENT)
         before = await read_event(platform, event)
         ada = await sign_in()
-        path = f"/console/events/{event}/settings"
-        await ada.open(f"{path}/details")
-        fields = fields_of(before) | {"version": str(before["version"])}
-        await ada.send(fields, path)
-        assert ada.page.url.query == b"done=saved"
-        after = await read_event(platform, event)
-        assert after == before
         for part in SETTINGS_DIALOGS:
             row = "?row=size" if part == "question" else ""
             assert "Saved." in await save_dialog(ada, event, part + row, {}), part
             assert await read_event(platform, event) == before, part
 
 
-async def test_legacy_form_saves_all_its_settings_at_once():
-    """The form of release 0.7 has texts, questions, rules and payment. Tickets and codes stay as they are."""
+async def test_dialogs_save_texts_questions_rules_and_payment():
+    """Tickets and codes stay as they are."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**FULL_EVENT)
         ada = await sign_in()
-        path = f"/console/events/{event}/settings"
-        changed = {
-            "title": "Großes Fest",
-            "q0.choices": "Small\nLarge\nHuge",
-            "q1.label": "Name of your firm",
-            "q1.required": "1",
-            "waitlist": "",
-            "closes": "2031-06-01T12:00",
-            "attendee_names": "1",
-            "passing_on": "",
-            "returning_until": "48",
-            "at_door": "1",
-            "days": "5",
-        }
         current = await read_event(platform, event)
-        await ada.open(f"{path}/details")
-        await ada.send(fields_of(current) | changed | {"version": str(current["version"])}, path)
+        await save_dialog(ada, event, "details", {"title": "Großes Fest"})
         await ada.confirm_translations()
-        assert ada.page.url.query == b"done=saved"
+        for part, form_input in {
+            "question?row=size": {"q0.choices": "Small\nLarge\nHuge"},
+            "question": {"q1.label": "Name of your firm", "q1.required": "1"},
+            "waitlist": {"waitlist": ""},
+            "period": {"closes": "2031-06-01T12:00"},
+            "names": {"attendee_names": "1"},
+            "passing": {"passing_on": ""},
+            "refunds": {"terms": "", "returning_until": "48"},
+            "methods": {"at_door": "1", "days": "5"},
+        }.items():
+            assert "Saved." in await save_dialog(ada, event, part, form_input), part
         saved = await read_event(platform, event)
         assert saved["title"]["values"] == {"de": "Großes Fest", "en": "Party"}
         assert saved["categories"] == current["categories"]
@@ -286,13 +263,12 @@ async def test_invalid_input_is_marked_and_preserved():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**FULL_EVENT)
         ada = await sign_in()
-        path = f"/console/events/{event}/settings"
-        for name, value in (("begins", "99:99"), ("waitlist", "few"), ("iban", "DE00")):
-            await ada.open(f"{path}/details")
-            current = await read_event(platform, event)
-            text = await ada.send(
-                fields_of(current) | {name: value, "version": str(current["version"])}, path
-            )
+        for part, name, value in (
+            ("time", "begins", "99:99"),
+            ("waitlist", "waitlist", "few"),
+            ("methods", "iban", "DE00"),
+        ):
+            text = await save_dialog(ada, event, part, {name: value})
             assert ada.page.status_code == 422, name
             assert invalid_fields(text) == [name]
             assert f'value="{value}"' in text
@@ -301,13 +277,10 @@ async def test_invalid_input_is_marked_and_preserved():
 async def test_form_for_outdated_version_is_refused_with_412():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**FULL_EVENT)
-        before = await read_event(platform, event)
-        await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "Elsewhere"})
         ada = await sign_in()
-        path = f"/console/events/{event}/settings"
-        await ada.open(f"{path}/details")
-        fields = fields_of(before) | {"version": str(before["version"])}
-        await ada.send(fields, path)
+        await ada.open(f"/console/events/{event}/settings/venue")
+        await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "Elsewhere"})
+        await ada.send({"venue": "Here"})
         assert ada.page.status_code == 412
         assert (await read_event(platform, event))["venue"]["values"] == {"en": "Elsewhere"}
 
@@ -317,11 +290,9 @@ async def test_concurrent_edits_are_merged_and_conflicts_show_both_values():
         event = await platform.open_event(**FULL_EVENT)
         path = f"/console/events/{event}/settings"
         ada, bo = await sign_in(), await sign_in()
-        await ada.open(f"{path}/details")
-        await bo.open(f"{path}/details")
-        initial_fields = await legacy_form_fields(platform, event)
-        await ada.send(initial_fields | {"venue": "Town hall", "title": "Fest"}, path)
-        await bo.send(initial_fields | {"description": "Come!"}, path)
+        details = form_of(await bo.open(f"{path}/details"))
+        await save_dialog(ada, event, "venue", {"venue": "Town hall"})
+        await bo.send(details | {"description": "Come!"})
         assert bo.page.url.query == b"done=merged"
         current = await read_event(platform, event)
         assert [
@@ -385,21 +356,15 @@ async def test_only_new_time_venue_or_closing_the_sale_needs_confirmation():
         )
         await platform.register(event, order_body(ticket_type="std"))
         ada = await sign_in()
-        path = f"/console/events/{event}/settings"
-        form = await legacy_form_fields(platform, event)
-        for fields, question in (
-            (form, ""),
-            (form | {"description": "New"}, ""),
-            (
-                form | {"venue": "Town hall"},
-                "Tell people about the new time or place? 1 person gets",
-            ),
-            (form | {"venue": "Town hall", "ends": "2031-06-12T19:00"}, "Tell people"),
-            (form | {"venue": "Town hall", "ends": "2031-06-12T19:00", "waitlist": "5"}, ""),
-            (form | {"venue": "Garden", "closes": "2026-01-01T00:00"}, "Close the sale?"),
+        for part, fields, question in (
+            ("details", {}, ""),
+            ("details", {"description": "New"}, ""),
+            ("venue", {"venue": "Town hall"}, "Tell people about the new time or place? 1 person gets"),
+            ("time", {"ends": "2031-06-12T19:00"}, "Move to the new time? 1 person gets"),
+            ("waitlist", {"waitlist": "5"}, ""),
+            ("period", {"closes": "2026-01-01T00:00"}, "Close the sale?"),
         ):
-            await ada.open(f"{path}/details")
-            await ada.send(fields | {"version": str((await read_event(platform, event))["version"])}, path)
+            await save_dialog(ada, event, part, fields)
             assert ada.page.url.query == b"done=saved", fields
             assert question in ada.confirmation, fields
             assert bool(ada.confirmation) == bool(question), fields

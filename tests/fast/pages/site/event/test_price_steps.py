@@ -181,11 +181,9 @@ async def test_repeated_rebooking_keeps_the_discount(ticket_fields, percent, pri
 async def test_walk_in_group_is_charged_across_price_steps():
     async with running_platform() as platform:
         event = await platform.open_event(**STEPPED_PRICES)
-        path = f"/v1/events/{event}/walk-ins"
-        sale = {"category": "early", "count": 3, "scan_id": "1", "paid": True}
+        path = f"/v1/events/{event}/door-sales"
+        sale = {"seats": [{"category": "early"}] * 3, "scan_id": "1", "paid_by": "at_door"}
         door = platform.client(await platform.new_key("door"))
-        for invalid_steps in (["early", "std"], ["early", "std", "hat"]):
-            assert (await door.post(path, json=sale | {"steps": invalid_steps})).status_code == 422
-        assert (await door.post(path, json=sale | {"steps": ["early", "std", "std"]})).is_success
+        assert (await door.post(path, json=sale)).is_success
         assert await prices(platform, event) == [1500, 2000, 2000]
         assert (await registrations(platform, event))[0]["payment"]["paid_minor"] == 5500

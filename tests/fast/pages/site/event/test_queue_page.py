@@ -11,7 +11,13 @@ import asyncio
 import json
 import re
 
-from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform, until
+from tests.support.platform import (
+    fast_settings,
+    new_idempotency_key,
+    order_form,
+    running_platform,
+    until,
+)
 from veltrix.foundation.commands.intake import DemandEstimator, Intake, QueueEntry
 from veltrix.foundation.web.event_streams import StreamClient, encode_sse_event
 from veltrix.pages.site.event import queue_page
@@ -91,7 +97,7 @@ async def test_stream_sends_the_queue_position_and_then_the_decision(monkeypatch
             asyncio.create_task(
                 platform.public.post(
                     f"/line/{event}",
-                    json=order_body(name),
+                    data=order_form(name),
                     headers={"idempotency-key": new_idempotency_key()},
                 )
             )
@@ -125,7 +131,7 @@ async def test_request_is_decided_after_waiting_through_many_heartbeats(monkeypa
         platform.service.foundation.submitter.gateway.intake.wait_for_turn = wait_until_released
         sent = asyncio.create_task(
             platform.public.post(
-                f"/line/{event}", json=order_body(), headers={"idempotency-key": new_idempotency_key()}
+                f"/line/{event}", data=order_form("Ada"), headers={"idempotency-key": new_idempotency_key()}
             )
         )
         await until(lambda: len(beats) >= 5)
@@ -138,9 +144,9 @@ async def test_request_expecting_a_seat_gets_availability_instead_of_the_waitlis
         event = await platform.open_event(pools=[{"key": "main", "capacity": 3}])
 
         async def send(name, gets, key):
-            body = order_body(name) | {"seats": [{"category": "std"}] * 2}
+            body = order_form(name) | {"seats": "2", "s1.category": "std"}
             return await platform.public.post(
-                f"/line/{event}?gets={gets}", json=body, headers={"idempotency-key": key}
+                f"/line/{event}?gets={gets}", data=body, headers={"idempotency-key": key}
             )
 
         ada_key, bob_key = new_idempotency_key(), new_idempotency_key()
@@ -164,7 +170,7 @@ async def test_request_keeps_its_position_during_a_slow_availability_lookup(monk
 
         def send(name):
             key = {"idempotency-key": new_idempotency_key()}
-            return platform.public.post(f"/line/{event}?gets=seat", json=order_body(name), headers=key)
+            return platform.public.post(f"/line/{event}?gets=seat", data=order_form(name), headers=key)
 
         monkeypatch.setattr(QueuedRegistrationOperations, "_free_seats_if_waitlisted", slow_lookup)
         ada = asyncio.create_task(send("Ada"))

@@ -15,7 +15,13 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform, until
+from tests.support.platform import (
+    fast_settings,
+    new_idempotency_key,
+    order_form,
+    running_platform,
+    until,
+)
 from tests.support.site.ticket_form import blank_form, registrations
 from veltrix.domain import limits
 from veltrix.foundation.commands.intake import Intake, Stage
@@ -28,7 +34,7 @@ pytestmark = pytest.mark.extended
 
 def post_order(platform, event, name):
     return platform.public.post(
-        f"/line/{event}", json=order_body(name), headers={"idempotency-key": new_idempotency_key()}
+        f"/line/{event}", data=order_form(name), headers={"idempotency-key": new_idempotency_key()}
     )
 
 

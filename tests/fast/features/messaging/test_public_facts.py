@@ -1,8 +1,8 @@
-"""Tests for `GET /v1/facts`, the cursor-based feed of an organizer's facts in CloudEvents format.
+"""Tests for an organizer's facts in CloudEvents format, and for the cursor by which `GET /v1/changes` lists
+them.
 
 Events are spread over partitions that number their facts separately, so a fact's id is `<partition>-<sequence
-number>`. A cursor has one sequence number per partition, and the partition to read next (`turn`). `FACTS` has
-a sample of each kind.
+number>`. `FACTS` has a sample of each kind.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from hypothesis import strategies as st
 from tests.support.platform import order_body, running_platform
 from tests.support.wire.examples import FACTS
 from veltrix.domain.facts import FactKind
-from veltrix.domain.limits import FACTS_CURSOR_MAX_CHARS, PARTITIONS_MAX
-from veltrix.features.messaging.fact_feed import FeedPosition, decode_feed_cursor, encode_feed_cursor
+from veltrix.domain.limits import FACTS_CURSOR_MAX_CHARS
+from veltrix.features.messaging.change_cursors import ChangeCursor, decode_cursor, encode_cursor
 from veltrix.formats.encoding.public_facts import PUBLIC_KINDS, CloudEvent, encode_public_fact, public_fact
 from veltrix.formats.encoding.wire import encode_fact
 from veltrix.foundation.web.problems import Problem
@@ -39,17 +39,17 @@ async def wait_until_published(platform):
 
 async def read_all_facts(platform, client, limit="2"):
     """Page through the feed, and return all facts and the final cursor."""
-    facts, after = [], ""  # a new consumer starts with an empty cursor
+    facts, cursor = [], ""  # a new consumer starts with an empty cursor
     while True:
-        query = {"limit": limit, "after": after}
-        response = await client.get("/v1/facts", params=query)
+        query = {"limit": limit, "cursor": cursor}
+        response = await client.get("/v1/changes", params=query)
         assert response.status_code == 200, response.text
         page = response.json()
         assert len(page["items"]) <= int(limit)
         facts += page["items"]
-        after = page["after"]
-        if not page["more"]:
-            return facts, after
+        cursor = page["resume_cursor"]
+        if not page["next_cursor"]:
+            return facts, cursor
 
 
 @pytest.mark.parametrize("partitions", [1, 3])
@@ -63,32 +63,29 @@ async def test_every_fact_is_returned_once_in_partition_order(partitions):
             for name in ("Ada", "Grace", "Edith"):
                 await platform.register(event, order_body(name))
         await wait_until_published(platform)
-        facts, after = await read_all_facts(platform, platform.organizer)
+        facts, cursor = await read_all_facts(platform, platform.organizer)
         by_partition: dict[str, list[int]] = {}
         for fact in facts:
             partition, _, seq = fact["id"].partition("-")
             by_partition.setdefault(partition, []).append(int(seq))
         assert all(seqs == sorted(set(seqs)) for seqs in by_partition.values())
         assert sum(len(seqs) for seqs in by_partition.values()) == 3 * (2 + 3)
-        assert (await read_all_facts(platform, platform.organizer, "500"))[0] == sorted(
-            facts, key=lambda fact: [int(part) for part in fact["id"].split("-")]
-        )
-        empty_page = (await platform.organizer.get("/v1/facts", params={"after": after})).json()
-        assert (empty_page["items"], empty_page["more"]) == ([], False)
+        assert (await read_all_facts(platform, platform.organizer, "500"))[0] == facts
+        empty_page = (await platform.organizer.get("/v1/changes", params={"cursor": cursor})).json()
+        assert (empty_page["items"], empty_page["next_cursor"]) == ([], None)
         await platform.register(events[0], order_body("Mary"))
         await wait_until_published(platform)
-        page = (await platform.organizer.get("/v1/facts", params={"after": after})).json()
+        page = (await platform.organizer.get("/v1/changes", params={"cursor": cursor})).json()
         assert [fact["type"] for fact in page["items"]] == ["veltrix.registration.waitlisted.v1"]
 
 
-async def test_other_organizers_facts_are_hidden_but_the_cursor_advances():
+async def test_other_organizers_facts_are_hidden():
     async with running_platform() as platform:
         await platform.register(await platform.open_event())
         await wait_until_published(platform)
         stranger = platform.client(await platform.new_key("read", organizer="other"))
-        facts, after = await read_all_facts(platform, stranger)
-        assert facts == []
-        assert after == (await read_all_facts(platform, platform.organizer))[1]
+        assert (await read_all_facts(platform, stranger))[0] == []
+        assert (await read_all_facts(platform, platform.organizer))[0]
 
 
 async def test_facts_contain_no_personal_data():
@@ -133,31 +130,34 @@ def test_only_platform_internal_fact_kinds_are_private():
     assert set(FactKind) - PUBLIC_KINDS == {FactKind.RULES_ADOPTED, FactKind.EVENT_RESTORED}
 
 
-@given(st.integers(0, PARTITIONS_MAX - 1), st.lists(st.integers(0, 2**63 - 1), max_size=64))
-def test_cursor_round_trips_its_position(turn, seqs):
-    position = decode_feed_cursor(encode_feed_cursor(FeedPosition(turn, seqs)))
-    assert (position.first_partition, position.seqs) == (turn, seqs)
+@given(st.lists(st.integers(0, 2**63 - 1), max_size=64))
+def test_cursor_round_trips_its_numbers(numbers):
+    assert decode_cursor(encode_cursor(ChangeCursor(numbers))).numbers == numbers
+
+
+def test_a_cursor_that_a_client_stored_stays_readable():
+    assert decode_cursor("AQCsAgAH").numbers == [300, 0, 7]
 
 
 @given(st.one_of(st.text(max_size=200), st.binary(max_size=100).map(lambda raw: raw.hex())))
 def test_arbitrary_cursor_decodes_to_a_valid_position_or_raises_bad_cursor(text):
     try:
-        position = decode_feed_cursor(text)
+        cursor = decode_cursor(text)
     except Problem as problem:
         assert problem.code == "bad_cursor"
     else:
-        assert all(0 <= seq < 2**63 for seq in position.seqs)
+        assert all(0 <= number < 2**63 for number in cursor.numbers)
 
 
 async def test_invalid_cursors_return_400():
-    """The cursors are too long, made for too many partitions, or malformed."""
+    """The cursors are too long, made for another organizer, or malformed."""
     async with running_platform(deciding=False) as platform:
-        for after in (
+        for cursor in (
             "A" * (FACTS_CURSOR_MAX_CHARS + 1),
-            encode_feed_cursor(FeedPosition(first_partition=0, seqs=[1] * 9)),
+            encode_cursor(ChangeCursor([1] * 9)),
             "!",
             "_w",
         ):
-            response = await platform.organizer.get("/v1/facts", params={"after": after})
+            response = await platform.organizer.get("/v1/changes", params={"cursor": cursor})
             assert response.status_code == 400
             assert response.json()["type"].endswith("bad_cursor")
