@@ -17,11 +17,14 @@ import pytest
 
 from tests.support.conformance.notice_examples import attempt_result, enqueue_notices, notice
 from tests.support.simulator.world import empty_cluster, run_on_cluster
-from veltrix.lab.simulator import plans, workload
+from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
+from veltrix.lab.invariants.ledger import check_partition
+from veltrix.lab.simulator import checks, plans, workload
 from veltrix.lab.simulator.chance import RandomStreams
 from veltrix.lab.simulator.cluster import Cluster
-from veltrix.lab.simulator.explore import Run, run, run_plan
+from veltrix.lab.simulator.explore import Run, run, run_plan, seeds_with
 from veltrix.lab.simulator.faults import FAULTS, REACHABLE, Nemesis, UnreliableMailbox, nemesis
+from veltrix.lab.simulator.faults.processes import RollingUpgrade
 from veltrix.lab.simulator.faults.scene import FaultContext
 from veltrix.lab.simulator.network import NetworkBehaviour
 from veltrix.lab.simulator.plans import Plan
@@ -193,7 +196,7 @@ def test_a_run_does_not_wait_for_a_reminder_of_a_later_day(due_hours, is_awaited
 
 SWEEPS = (
     # share of fault kinds, seconds between faults, share of organizers, seeds that reach rare cases
-    (1.0, 0.4, 0.1, (37, 6, 15, 38, 26, 34, 40, 100, 13)),
+    (1.0, 0.4, 0.1, (37, 6, 15, 38, 26, 34, 40, 100, 13, 5, 19)),
     (0.3, 2.0, 0.3, (2,)),
 )
 """The settings of two sweeps. A sweep runs many seeds with the same settings."""
@@ -239,3 +242,18 @@ def test_fixed_sweep_reaches_every_fault_site_and_mark_without_violations(
         if not missed and not full:
             break
     assert missed == set()
+
+
+def test_rolling_upgrade_sells_under_both_rules_versions(monkeypatch: pytest.MonkeyPatch):
+    versions = set[int]()
+
+    def record_versions(records):
+        versions.update(
+            decision.rules_version for decision in records.decisions if decision.kind == "register"
+        )
+        return check_partition(records)
+
+    monkeypatch.setattr(checks, "check_partition", record_versions)
+    seed = next(seeds_with(["courses"]))
+    assert run(seed, seconds=10.0, faults=[RollingUpgrade.name]).complaints == []
+    assert versions == {BASE_RULES, NEWEST_RULES}

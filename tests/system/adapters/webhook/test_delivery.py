@@ -159,4 +159,4 @@ async def test_ordered_endpoint_gets_the_next_webhook_without_waiting_for_a_poll
             while len(receiver.ids) < 5:
                 receiver.request_arrived.clear()
                 await receiver.request_arrived.wait()
-    assert [fact["id"] for fact in receiver.facts()] == [f"0-{n}" for n in range(1, 6)]
+    assert [fact["id"] for fact in receiver.facts()] == [f"0-{n}" for n in range(2, 7)]

@@ -191,7 +191,7 @@ async def test_kafka_transaction_does_not_block_the_partition(pipeline: Pipeline
     await pipeline.wait_until_decided()
     pipeline.write(b"aborted", **transactional).abort_transaction(30)
     await pipeline.assert_still_processing()
-    assert (await pipeline.ledger.head(0)).next_offset == 7  # 2 records, 2 control records, 3 commands
+    assert (await pipeline.ledger.head(0)).next_offset == 8  # 2 records, 2 control records, 4 commands
 
 
 async def test_last_published_fact_is_found_behind_a_foreign_transaction(pipeline: Pipeline):

@@ -190,7 +190,7 @@ DENIED_STATEMENTS = [
     (NOTIFICATION, PLATFORM, "DELETE FROM registration.documents"),
     (NOTIFICATION, PLATFORM, "UPDATE outreach.endpoints SET url = ''"),
     (NOTIFICATION, PLATFORM, "DELETE FROM outreach.suppressions"),
-    (NOTIFICATION, PLATFORM, "SELECT outreach.end_secret('', 0)"),
+    (NOTIFICATION, PLATFORM, "DELETE FROM outreach.endpoints"),
     (NOTIFICATION, VAULT, "DELETE FROM vault.keys"),
     (NOTIFICATION, VAULT, "INSERT INTO vault.keys VALUES (gen_random_uuid(), '')"),
     (AUDIT, PLATFORM, "INSERT INTO ledger.facts VALUES (0, 1, '')"),
