@@ -58,7 +58,7 @@ class UnrecordedFailureRepair:
 
         Return whether `share` may now be outdated.
         """
-        if not (owed_minor or share.has_refund(refund.id, RefundStatus.SENDING)):
+        if not owed_minor:
             return False
         registration = share.registration
         begin = replace(

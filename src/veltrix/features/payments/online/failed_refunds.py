@@ -119,11 +119,16 @@ class FailedRefunds:
             share.line.failed_minor,
             [failure for failure in recorded_failures if not failure.refund.nothing_owed],
         )
-        if unrecorded := [failure for failure in failures if failure.is_unrecorded]:
-            _distribute_owed(
-                self.unrecorded.still_owed_minor(share, [failure.refund for failure in unrecorded]),
-                unrecorded,
-            )
+        unrecorded = []
+        for failure in failures:
+            if failure.is_unrecorded and share.has_refund(failure.refund.id, RefundStatus.SENDING):
+                # The failure is being recorded, so its money is set aside for a moment.
+                failure.owed_minor = share.refunds[failure.refund.id].amount_minor
+            elif failure.is_unrecorded:
+                unrecorded.append(failure)
+        if unrecorded:
+            refunds = [failure.refund for failure in unrecorded]
+            _distribute_owed(self.unrecorded.still_owed_minor(share, refunds), unrecorded)
         for failure in failures:
             # Money that was never credited to a registration cannot be spent, so all of it stays owed.
             if not failure.refund.recorded and not failure.refund.seen:

@@ -7,6 +7,7 @@ refunds, which rules 10 lacked.
 """
 
 from contextlib import asynccontextmanager
+from unittest.mock import Mock
 
 import pytest
 from msgspec import UNSET
@@ -33,7 +34,8 @@ from tests.support.series.date_changes import create_rebookable_series
 from veltrix.domain.accounts.account import RefundStatus
 from veltrix.domain.commands import ClosePayment
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.ports.errors import Rejected
+from veltrix.features.upgrades import failed_refunds
+from veltrix.ports.errors import Rejected, Unavailable
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 new_and_recorded = pytest.mark.parametrize("is_recorded", [False, True])
@@ -443,6 +445,25 @@ async def test_an_old_failure_enters_the_account_after_the_update():
         assert await ada.owed_amounts() == [3000]
         assert ada.page.refunded_minor == 0
         assert await notices_of(ada.platform) == ada.platform.recorded["mails"]
+
+
+async def test_an_old_failure_stays_owed_while_it_enters_the_account(monkeypatch):
+    """Entering the failure takes two commands, and the worker is interrupted before the second."""
+    with monkeypatch.context() as patch:
+        patch.setattr(failed_refunds, "end_command", Mock(side_effect=Unavailable("the log is down")))
+        async with recorded_purchase("failed-refund") as ada:
+
+            async def is_begun():
+                return (RefundStatus.SENDING, 4000) in await ada.account_refunds()
+
+            await eventually(is_begun)
+            assert await ada.owed_amounts() == [4000]
+
+            patch.undo()
+            await ada.wait_for_worker()
+            assert (RefundStatus.FAILED, 4000) in await ada.account_refunds()
+            assert await ada.owed_amounts() == [4000]
+            assert ada.page.refunded_minor == 0
 
 
 async def test_rules_10_refund_that_fails_after_the_upgrade_is_owed():
