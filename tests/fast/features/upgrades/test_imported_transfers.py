@@ -84,7 +84,7 @@ async def test_payment_ids_match_release_0_7(event_importer):
         "acme",
         seen=[],
         questions=QuestionIndex(
-            open={}, answers={}, legacy_events=set(), reopened={}, dismissed_reversals=set()
+            open={}, answers={}, events_without_keys=set(), reopened={}, dismissed_reversals=set()
         ),
     )
     assert [await ids.reserve(IdGroup.for_payment(payment, event, "reg_1")) for payment in payments] == [
