@@ -41,7 +41,7 @@ class Restoring(msgspec.Struct, frozen=True, omit_defaults=True):
     """The content of the marker file `restoring`."""
 
     backup: str = ""
-    """The backup's directory, or `REPLICA`. Empty if the files were restored by hand or by version 0.1.0."""
+    """The backup's directory, or `REPLICA`. Empty if the source is unknown, as after a restore by hand."""
     keys: str = ""
     """The directory of the backup's keys, if they are stored separately."""
     copied: bool = False
@@ -49,7 +49,7 @@ class Restoring(msgspec.Struct, frozen=True, omit_defaults=True):
     at: str = ""
     """The point in time to restore from the replica."""
     erasures: tuple[bytes, ...] = ()
-    """The log records of the erasures after `at`, if a release before 1.3.0 began the restore."""
+    """The log records of the erasures after `at`, if the marker of a begun restore holds them."""
     pause_sales: bool = False
     skip_after_ms: int | None = None
     suspend_access: bool = False
@@ -122,7 +122,7 @@ class DataDirectory:
 
     @property
     def version(self) -> str:
-        """The version of Veltrix that last served or restored the data; empty up to release 1.0.0."""
+        """The version of Veltrix that last served or restored the data, or empty if it is not stored."""
         file = self.path / _VERSION
         return file.read_text("utf-8").strip() if file.exists() else ""
 

@@ -149,7 +149,7 @@ def _fill_derived_values(
             )
             data_home = Path("/")
         user_home = Path(environ.get("HOME", "/"))
-        # The system service keeps its data in its user's home directory. Installations older than Veltrix 0.4
+        # The system service keeps its data in its user's home directory. An installation may
         # set this only in the systemd unit, so detect it by the log file.
         values["data.directory"] = user_home if (user_home / "log.db").is_file() else data_home / "veltrix"
     if values["notification.spool_directory"] is None:

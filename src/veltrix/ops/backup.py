@@ -120,7 +120,7 @@ async def _back_up(
     parents = list(dict.fromkeys([keys or parent, parent]))
     for directory in parents:
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-    _remove_unfinished(parents, include_legacy=keep is not None)
+    _remove_unfinished(parents, include_unmarked=keep is not None)
     name = _new_name(parents)
     created: list[Path] = []
     with ExitStack() as locks:
@@ -293,18 +293,18 @@ def _backups(parent: Path) -> Iterator[tuple[str, Path]]:
             yield name, path
 
 
-def _remove_unfinished(parents: list[Path], *, include_legacy: bool) -> None:
+def _remove_unfinished(parents: list[Path], *, include_unmarked: bool) -> None:
     """Remove the remains of interrupted backups.
 
-    `include_legacy` also removes interrupted backups of version 0.1.0, which lack the `.incomplete` suffix. A
-    directory with only keys is kept, because it belongs to a backup elsewhere.
+    `include_unmarked` also removes interrupted backups that lack the `.incomplete` suffix. A directory with
+    only keys is kept, because it belongs to a backup elsewhere.
     """
     for parent in parents:
         for name, directory in list(_backups(parent)):
             if directory.name.endswith(INCOMPLETE):
                 is_abandoned = not _in_use(directory)
             else:
-                is_abandoned = include_legacy and _has_data_without_manifest(directory)
+                is_abandoned = include_unmarked and _has_data_without_manifest(directory)
             if not is_abandoned:
                 continue
             is_data_parent = parent == parents[-1]  # removing the data also removes its keys

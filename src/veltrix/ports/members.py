@@ -55,7 +55,7 @@ class Session:
     seen_ms: int
     agent: str = ""
     sponsors: tuple[str, ...] | None = ()
-    """The ids of the owners whose sign-in links led to this session. None if it began before 1.2.0."""
+    """The ids of the owners whose sign-in links led to this session. None if they were not stored."""
 
 
 class Members(Protocol):

@@ -21,7 +21,7 @@ from veltrix.ports.journal import Cursor
 from veltrix.ports.sales import EventOutline, Sale, SalesRows
 
 ROW_FORMAT: Final = 2
-"""The format in which this release writes rows. Releases up to 1.2.0 write format 1.
+"""The format in which this release writes rows.
 
 Rows of an older format stay in use until they are refilled. A release that changes what a row holds raises
 this number, and adds an index for it in place of `order_rows_before_format_2`.
@@ -134,7 +134,7 @@ class StoredText(msgspec.Struct, array_like=True):
     parts: list[tuple[str, bytes]]
     """Each person's key id and encrypted words. The bytes are empty if the key was missing."""
     has_marks: bool = False
-    """Whether the words have the marks of answers and invoices, which release 1.1.0 did not write."""
+    """Whether the words have the marks of answers and invoices."""
 
 
 class TextRow(msgspec.Struct):

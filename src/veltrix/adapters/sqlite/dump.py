@@ -203,7 +203,7 @@ _TABLES: Final[dict[str, _Table]] = {
         "members.db",
         "SELECT id, organizer, role, created_ms, address, sealed, events FROM members ORDER BY id",
     ),
-    # Files of 1.1.0 lack the sixth column, `sponsors`. The appended '' replaces it, and is otherwise cut off.
+    # A file may lack the sixth column, `sponsors`. The appended '' replaces it, and is otherwise cut off.
     "registration.sessions": _Table(
         "members.db", "SELECT *, '' FROM sessions ORDER BY token", lambda row: row[:6]
     ),

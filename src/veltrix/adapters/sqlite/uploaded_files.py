@@ -48,7 +48,7 @@ def read_parts(directory: Path, organizer: str, upload_id: str) -> dict[str, byt
 
 
 def migrate_uploads_to_files(directory: Path) -> None:
-    """Move uploads into files from the table, where releases up to 0.9.0 stored them.
+    """Move the uploads that are stored in the table into files.
 
     After an error, the remaining uploads stay readable in the table.
     """

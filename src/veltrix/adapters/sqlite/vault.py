@@ -117,7 +117,7 @@ class SqliteVault(FileStore):
 
 
 def master_key_fingerprint(path: Path) -> bytes | None:
-    """Return the stored fingerprint of the master key. Vaults of version 0.1.0 have none."""
+    """Return the stored fingerprint of the master key, or None if the vault has none."""
     rows = query_file(path, KIND, "master_key", "SELECT mark FROM master_key")
     return rows[0][0] if rows else None
 

@@ -252,10 +252,7 @@ _KEY_PAIR_PREFIX: Final = "whsk_"
 _PUBLIC_KEY_PREFIX: Final = "whpk_"
 _KEY_BYTES: Final = 32
 _V2A_SUFFIX: Final = ".v2a"
-"""Marks a `v2a` key pair.
-
-It is a suffix so that release 0.1 can still derive the public key, but refuses to sign with the pair.
-"""
+"""Marks a `v2a` key pair."""
 
 
 def new_secret(scheme: Scheme, entropy: Entropy) -> str:

@@ -2,6 +2,10 @@
 
 By then, no process of that release can write. An interrupted repair starts again from the beginning, so it
 must do only what is still missing.
+
+To add a repair, name its version in `versions.py`, give it a `WorkKind` and an `UpdateRepair`, and list that
+in `services/registration/wiring/repairs.py` and `services/registration/service.py`. Test it on a snapshot
+(`tests/support/released/snapshots.py`).
 """
 
 from __future__ import annotations

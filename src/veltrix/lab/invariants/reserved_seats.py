@@ -63,7 +63,7 @@ class ReservedSeatChecker:
         return [ticket for ticket in tickets if ticket.seat or ticket.ticket_type in self._pool_by_type]
 
     def _apply_order(self, fact: Fact, after: Registration, command: Command | None) -> Iterator[str]:
-        """Check rules 1, 3 and 4 for a changed order, and record the seats that it now occupies."""
+        """Check points 1, 3 and 4 for a changed order, and record the seats that it now occupies."""
         before = self._orders.get(after.id)
         self._orders[after.id] = after
         old_seats = {ticket.number: str(ticket.seat) for ticket in self._tickets(before)}

@@ -32,7 +32,7 @@ from veltrix.ports.errors import Mismatch, Unavailable
 
 
 class _BackupManifest(msgspec.Struct):
-    """The content of `backup.json`. Version 0.1.0 did not list the files with their sizes."""
+    """The content of `backup.json`. It may lack the list of files with their sizes."""
 
     files: dict[str, int] = msgspec.field(default_factory=lambda: {"log.db": 0})
 
@@ -135,11 +135,11 @@ def _is_copied(data: DataDirectory, backup: _Backup) -> bool:
 
 def _check_target(data: DataDirectory, backup: _Backup) -> None:
     """Raise `Mismatch` if the copy would replace data, or the key of another deployment."""
-    # A marker that names no `backup` is from a manual restore, or from version 0.1.0.
+    # A marker may name no `backup`, as after a manual restore.
     marker = data.restoring
     if (
         marker is not None
-        and (marker.backup or _is_interrupted_legacy_copy(data, backup))
+        and (marker.backup or _is_interrupted_unnamed_copy(data, backup))
         and not marker.copied
     ):
         return  # the files there are from an interrupted copy, and may be replaced
@@ -158,10 +158,10 @@ def _has_other_master_key(data: DataDirectory, backup: _Backup) -> bool:
     )
 
 
-def _is_interrupted_legacy_copy(data: DataDirectory, backup: _Backup) -> bool:
-    """Whether version 0.1.0 was interrupted while it copied this backup, and left no other data.
+def _is_interrupted_unnamed_copy(data: DataDirectory, backup: _Backup) -> bool:
+    """Whether a marker without a `backup` is from an interrupted copy of this backup, with no other data.
 
-    That version used the same marker for repairs, whose data must not be replaced.
+    Such a marker also stands for repairs, whose data must not be replaced.
     """
     names = {file.name for file in backup.files()}
     return all(

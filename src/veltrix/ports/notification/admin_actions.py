@@ -70,8 +70,8 @@ class AdminActionKind(StrEnum):
     DIRECT_MAIL = "test_mail"  # the stored name, from when only test mails were sent this way
     """Send the mail in `payload`.
 
-    `addresses` holds the recipient's hash (except in release 0.1), and `wanted.registration` identifies the
-    order's mail thread.
+    `addresses` holds the recipient's hash, if it was stored, and `wanted.registration` identifies the order's
+    mail thread.
     """
     TICKETS = "tickets"
     """Send the people in `addresses` all their tickets for the event in `wanted`."""

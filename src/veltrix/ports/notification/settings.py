@@ -92,11 +92,7 @@ class SigningSecret:
     id: str
     endpoint: str
     scheme: Scheme
-    """The signature scheme.
-
-    `v2a` is stored as `v1a` and recognized by the secret's text, because the previous release reads this
-    field during an upgrade and does not know `v2a`.
-    """
+    """The signature scheme. Every key pair is stored as `v1a`, and the secret's text shows if it is `v2a`."""
     sealed: bytes
     """The secret's text (`whsec_…`, `whsk_…`), encrypted and bound to the endpoint's id and `id`."""
     created_ms: int

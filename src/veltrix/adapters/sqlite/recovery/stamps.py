@@ -73,8 +73,8 @@ def outdated_databases(directory: Path) -> list[str]:
     """Return the names of the databases that are missing or older than the log."""
     if number := _valid_stamps(directory).start:
         return [name for name in _COMPARED if stamp_of(directory / name).number < number]
-    # Without stamps, only missing files can be detected. Release 0.8.0 creates `journal.db` last, so its
-    # presence proves that all files once existed. Releases before 0.8.0 did not create all of them.
+    # Without stamps, only missing files can be detected. `journal.db` is created last, so only its presence
+    # proves that all files once existed.
     had_all_files = (directory / "journal.db").is_file()
     return [name for name in SIDE_DATABASES if had_all_files and not (directory / name).is_file()]
 

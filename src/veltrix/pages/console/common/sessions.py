@@ -77,7 +77,7 @@ class Profile(msgspec.Struct, omit_defaults=True):
     notifications: Notifications | None = None
     """The member's mail preferences; None if never set. New owners start with tasks and the summary."""
     wants_orders: bool = False
-    """`Notifications.orders`, stored apart because release 1.2.0 refuses unknown fields there."""
+    """The stored value of `Notifications.orders`. During an update, a process refuses new fields there."""
 
 
 @dataclass(frozen=True, slots=True)
