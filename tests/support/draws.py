@@ -13,9 +13,9 @@ from typing import Any
 import httpx
 
 from tests.support.clock import wall_clock, within
-from tests.support.domain.partition import NOW_MS, Partition, event_spec, partition_with_rules
+from tests.support.domain.partition import NOW_MS, Partition, event_spec
 from tests.support.platform import POLL_S, Platform, order_body
-from veltrix.domain import commands, limits
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
 from veltrix.domain.draws import protocol
@@ -130,8 +130,8 @@ def draw_spec(capacity: int = 3, *, beacon: bool = True, **changes: Any) -> Even
 class PartitionDraw:
     """An open event of `draw_spec` in a partition of its own. Entries are registration ids."""
 
-    def __init__(self, capacity: int = 3, *, rules: int = limits.NEWEST_RULES, **changes: Any) -> None:
-        self.partition: Partition = partition_with_rules(rules)
+    def __init__(self, capacity: int = 3, **changes: Any) -> None:
+        self.partition = Partition()
         self.event = self.partition.create(draw_spec(capacity, **changes))
 
     def submit(self, body: commands.Command, actor: Actor = Actor.SYSTEM) -> Judgement:

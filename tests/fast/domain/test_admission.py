@@ -7,8 +7,7 @@ Each `by_*` function obtains tickets by one path and returns their (type, price 
 callback changes the festival just before the tickets would be granted. With `prorated`, late joiners pay only
 for the remaining days.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts. A rules version is a numbered
-revision of the business rules; old versions stay in use for replay and upgrades.
+Commands go to an in-memory `Partition`, which returns a decision and its facts.
 """
 
 from __future__ import annotations
@@ -19,10 +18,10 @@ from random import Random
 import pytest
 
 from tests.support.domain.partition import (
+    Partition,
     dummy_payload,
     event_spec,
     make_ticket_type,
-    partition_with_rules,
     text,
 )
 from veltrix.domain import commands, limits
@@ -71,7 +70,7 @@ class Festival:
     - `tour` (on 1 May) and `meal` are add-ons, which `addon_to=()` allows with any ticket.
     """
 
-    def __init__(self, capacity=9, rules=limits.NEWEST_RULES, *, slots=True, **settings):
+    def __init__(self, capacity=9, *, slots=True, **settings):
         rows = [
             SlotRow(key, minutes=30, count=1, capacity=places, ticket_types=(key,), day="day-1")
             for key, places in (("timed", 9), ("tour", 1))
@@ -93,7 +92,7 @@ class Festival:
             ),
             **{"waitlist": Waitlist(1000)} | settings,
         )
-        self.partition = partition_with_rules(rules)
+        self.partition = Partition()
         self.set_date("04-01")
         self.event = self.partition.create(spec.with_days(DAYS))
         self.state = self.partition.state_of(self.event)
@@ -208,12 +207,6 @@ def test_nobody_gets_a_cancelled_day_and_only_organizers_a_past_one(admit, ticke
     """Organizers may record a past visit."""
     is_granted = meanwhile is nothing_happens or (meanwhile is first_day_passes and admit in ORGANIZER_PATHS)
     assert admit([ticket], meanwhile) == [(ticket, 4000)] * is_granted
-
-
-@pytest.mark.parametrize("admit", [by_box_office, *DEFERRED_PATHS])
-def test_rules_12_still_give_out_a_past_day(admit):
-    """Released rules versions are frozen, including their bugs."""
-    assert admit(["first"], first_day_passes, rules=12) == [("first", 4000)]
 
 
 @pytest.mark.parametrize("admit", DEFERRED_PATHS)
@@ -436,12 +429,11 @@ def test_an_added_ticket_with_a_chosen_price_does_not_pay_for_a_refunded_day(pro
     assert by_added_ticket(["chosen"], first_day_is_cancelled, prorated=prorated) == [("chosen", 8000)]
 
 
-@pytest.mark.parametrize(("rules", "price_minor"), [(12, 4500), (13, 9000)])
-def test_an_upgrade_to_a_type_that_does_not_count_forfeits_the_quantity_discount(rules, price_minor):
-    festival = Festival(rules=rules, quantity_discounts=SECOND_AT_HALF_PRICE)
+def test_an_upgrade_to_a_type_that_does_not_count_forfeits_the_quantity_discount():
+    festival = Festival(quantity_discounts=SECOND_AT_HALF_PRICE)
     order = festival.order("all", "all")
     festival.submit(commands.Move(order, ticket_number=1, ticket_type="chosen"), Actor.REGISTRANT)
-    assert festival.granted_tickets(order) == [("chosen", 12_000), ("all", price_minor)]
+    assert festival.granted_tickets(order) == [("chosen", 12_000), ("all", 9000)]
 
 
 def random_command(random, festival):
@@ -467,13 +459,13 @@ def random_command(random, festival):
     )
 
 
-def run_random_commands(seed, rules=limits.NEWEST_RULES, *, clear_caches=False):
+def run_random_commands(seed, *, clear_caches=False):
     """Run 100 random commands, and return their facts and any invariant violations."""
     random = Random(seed)
     facts = []
     violations = []
     orders = {}
-    festival = Festival(capacity=5, rules=rules, needs_approval=seed % 2 == 0, prorated=True)
+    festival = Festival(capacity=5, needs_approval=seed % 2 == 0, prorated=True)
     festival.set_date("04-19")
     for _ in range(100):
         festival.partition.advance_time(6 * 3600)
@@ -500,10 +492,7 @@ def test_random_commands_admit_no_lapsed_ticket_with_warm_or_empty_caches(full):
 
 
 @pytest.mark.parametrize("ending", ["is over", "is cancelled"])
-def test_invariant_check_detects_the_known_bugs_of_rules_12(ending):
+def test_invariant_check_detects_rules_that_let_nothing_lapse(ending, monkeypatch):
     """This proves that the random commands reach past and cancelled days."""
-    assert any(
-        violation.endswith(ending)
-        for seed in range(30)
-        for violation in run_random_commands(seed, rules=12)[1]
-    )
+    monkeypatch.setattr(Lapses, "offered_until_ms", lambda *_, **__: limits.CLOCK_MAX_MS)
+    assert any(violation.endswith(ending) for seed in range(30) for violation in run_random_commands(seed)[1])

@@ -12,11 +12,11 @@ from msgspec import UNSET
 
 from tests.support.domain.account_laws import JournalSums
 from tests.support.domain.partition import (
+    Partition,
     dummy_payload,
     event_spec,
     fact_kinds,
     make_ticket_type,
-    partition_with_rules,
     with_capacity,
 )
 from veltrix.domain import commands, limits
@@ -40,7 +40,6 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
 )
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import required_rules
 from veltrix.domain.validation.event import check_spec
 from veltrix.domain.values import replace
 
@@ -53,7 +52,7 @@ PAYLOAD = dummy_payload("cmd_" + "0" * 32)
 
 
 def create_event_with_approval(capacity=10, **changes):
-    partition = partition_with_rules()
+    partition = Partition()
     return partition, partition.create(event_spec(capacity, **{"needs_approval": True, **changes}))
 
 
@@ -96,7 +95,7 @@ def test_added_and_invited_people_need_no_approval():
 
 def test_one_ticket_type_makes_the_whole_party_apply():
     """Other parties register as usual."""
-    partition = partition_with_rules()
+    partition = Partition()
     event = partition.create(
         event_spec(ticket_types=(make_ticket_type("std"), make_ticket_type("press", needs_approval=True)))
     )
@@ -188,7 +187,7 @@ def test_add_ons_are_decided_with_the_approval():
 
 
 def test_registrants_cannot_bypass_approval():
-    partition = partition_with_rules()
+    partition = Partition()
     event = partition.create(
         event_spec(ticket_types=(make_ticket_type("std"), make_ticket_type("press", needs_approval=True)))
     )
@@ -248,13 +247,12 @@ def test_open_applications_are_bounded(monkeypatch):
     assert partition.register(event).decision.refusal is None
 
 
-def test_approval_is_invalid_for_addons_and_series_and_needs_rules_11():
+def test_approval_is_invalid_for_addons_and_series():
     addon = make_ticket_type("dinner", addon_to=(), needs_approval=True)
     faulty = event_spec(
         ticket_types=(make_ticket_type("std"), addon), needs_approval=True, series=SeriesMembership("srs_1")
     )
     assert {fault.code for fault in check_spec(faulty)} == {"approval_of_addon", "approval_in_series"}
-    assert required_rules(commands.CreateEvent(event_spec(needs_approval=True), "")) == 11
 
 
 def random_command(random, partition, event):
@@ -282,7 +280,7 @@ def random_command(random, partition, event):
 def test_random_commands_keep_the_capacity_and_money_invariants(seed):
     """Only approval admits an applicant, and it neither oversells nor jumps the waitlist."""
     random = Random(seed)
-    partition = partition_with_rules()
+    partition = Partition()
     journal = JournalSums()
     ticket_types = (
         *PRICED_TICKET_TYPES,

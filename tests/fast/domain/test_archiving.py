@@ -6,7 +6,7 @@ notification that a fact triggers for an event's registrants, or None.
 
 import pytest
 
-from tests.support.domain.partition import event_spec, fact_kinds, partition_with_rules
+from tests.support.domain.partition import Partition, event_spec, fact_kinds
 from veltrix.domain import commands
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind
@@ -17,8 +17,7 @@ from veltrix.domain.values import replace
 
 @pytest.fixture
 def partition():
-    """An empty partition under the current rules."""
-    return partition_with_rules()
+    return Partition()
 
 
 def test_the_slug_of_a_deleted_draft_is_free(partition):

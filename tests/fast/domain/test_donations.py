@@ -13,10 +13,10 @@ from msgspec import UNSET
 
 from tests.support.domain.partition import (
     NOW_MS,
+    Partition,
     dummy_payload,
     event_spec,
     make_ticket_type,
-    partition_with_rules,
 )
 from veltrix.domain.commands import (
     Actor,
@@ -38,9 +38,7 @@ from veltrix.domain.events.event import (
     Waitlist,
 )
 from veltrix.domain.events.terms import QuantityDiscount
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Origin
-from veltrix.domain.rules_versions import Fix
 from veltrix.domain.values import replace
 
 TICKET_TYPES = (
@@ -72,8 +70,8 @@ PARTIES = (["std"], ["std", "std"], ["pair", "pair"], ["pair", "pair", "std"])
 
 
 class Sale:
-    def __init__(self, settings, rules):
-        self.partition = partition_with_rules(rules)
+    def __init__(self, settings):
+        self.partition = Partition()
         self.spec = event_spec(
             6,
             ticket_types=TICKET_TYPES,
@@ -114,9 +112,9 @@ class Sale:
         ]
 
 
-def play(seed, settings, rules, *, donates):
+def play(seed, settings, *, donates):
     """Return each step's refusal and resulting tickets, and whether all lone donations were payable."""
-    random, sale = Random(seed), Sale(settings, rules)
+    random, sale = Random(seed), Sale(settings)
     order_ids, steps, are_payable = [], [], True
     for _ in range(16):
         person, party, position = random.choice(PEOPLE), random.choice(PARTIES), random.randrange(4)
@@ -139,21 +137,12 @@ def test_adding_a_donation_changes_no_decision_about_tickets(selection):
     for seed in range(40):
         first, second = Random(seed).choices([*RESTRICTIONS.values()], k=2)
         settings = first | second | SELECTIONS.get(selection, {})
-        expected = play(seed, settings, NEWEST_RULES, donates=False)
-        assert play(seed, settings, NEWEST_RULES, donates=True) == expected, (seed, settings)
-
-
-@pytest.mark.parametrize("name", [*RESTRICTIONS, *SELECTIONS])
-def test_earlier_rules_treat_a_donation_as_a_ticket(name):
-    settings, rules = (RESTRICTIONS | SELECTIONS)[name], Fix.DONATION_IS_NO_TICKET.since - 1
-    assert any(
-        play(seed, settings, rules, donates=True) != play(seed, settings, rules, donates=False)
-        for seed in range(10)
-    )
+        expected = play(seed, settings, donates=False)
+        assert play(seed, settings, donates=True) == expected, (seed, settings)
 
 
 def test_only_one_of_an_invitees_donations_can_accept_the_invitation():
-    sale = Sale(SELECTIONS["invitation"], NEWEST_RULES)
+    sale = Sale(SELECTIONS["invitation"])
     refusals = [
         sale.partition.submit(
             AddTicket(sale.order("bob", ["gift"]).subject, "std", allowance=Allowance("bob", 1)),
@@ -170,7 +159,7 @@ def test_only_one_of_an_invitees_donations_can_accept_the_invitation():
 @pytest.mark.parametrize(("selection", "status"), [("approval", "cancelled"), ("invitation", "confirmed")])
 def test_a_donation_outlasts_the_last_ticket_only_in_an_order_with_seats(selection, status):
     """Otherwise the donation alone would wait for an approval, a draw or a seat."""
-    sale = Sale(SELECTIONS[selection], NEWEST_RULES)
+    sale = Sale(SELECTIONS[selection])
     order = sale.partition.registration(sale.order("bob", ["std", "gift"]).subject)
     sale.partition.submit(Cancel(order.id, order.items[0].number), sale.event)
     assert sale.partition.registration(order.id).status == status

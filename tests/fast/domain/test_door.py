@@ -15,7 +15,6 @@ from tests.support.domain.partition import (
     event_spec,
     fact_kinds,
     make_ticket_type,
-    partition_with_rules,
     text,
 )
 from veltrix.domain import commands
@@ -36,8 +35,7 @@ CHECK_IN_LISTS = (
 
 @pytest.fixture
 def partition() -> Partition:
-    """An empty partition under the current rules."""
-    return partition_with_rules()
+    return Partition()
 
 
 def create_conference(partition: Partition) -> str:

@@ -3,9 +3,6 @@
 `PartitionDraw` runs a draw in memory; its first argument is the capacity. The draw is open for 600 seconds
 and then due. `close` fixes the entry list, `reveal` discloses the secret seed, and `finish` assigns the
 seats. Further randomness comes from a future round of a public beacon, fetched from a relay server.
-
-A rules version is a numbered revision of the business rules; old versions stay in use for replay and
-upgrades.
 """
 
 from copy import deepcopy
@@ -13,6 +10,7 @@ from copy import deepcopy
 import pytest
 
 from tests.support.domain.partition import NOW_MS, dummy_payload, make_ticket_type, with_capacity
+from tests.support.domain.recorded import recorded_orders
 from tests.support.draws import OPEN_FOR_MS, SECRET, SIGNATURE, PartitionDraw
 from tests.support.wire.examples import BODIES, WITHOUT_EVENT
 from veltrix.domain import commands, limits
@@ -73,7 +71,7 @@ EFFECTIVE_BY_PHASE = (
 def finish_and_replay(draw):
     """Finish the draw, and return its event's state and all facts."""
     draw.finish()
-    state = PartitionState(0, rules_version=limits.NEWEST_RULES)
+    state = PartitionState(0)
     facts = [
         NumberedFact(
             partition=0, seq=0, offset=offset, command=envelope.id, log_time_ms=now_ms, trace="", fact=fact
@@ -221,11 +219,19 @@ def test_proof_discloses_a_list_published_after_its_beacon_round(outage_s, weakn
     )
 
 
-def test_draw_begun_under_rules_11_keeps_protocol_1_after_an_upgrade():
+def recorded_draw(name):
+    """Return a recorded draw for three seats that is still open, and its verified entries."""
+    draw = PartitionDraw()
+    draw.partition, entries = recorded_orders(name)
+    draw.event = entries[0].event
+    return draw, [entry.id for entry in entries]
+
+
+def test_stored_draw_keeps_protocol_1():
     """Version 1 of the draw protocol allows a capacity change after closing, and has no results hash."""
-    draw = PartitionDraw(rules=11, beacon=False)
-    ids = sorted(protocol.entry_id(draw.enter()) for _ in range(5))
-    draw.partition.submit(commands.AdoptRules(limits.NEWEST_RULES))
+    draw, entries = recorded_draw("draw-protocol-1")
+    ids = sorted(map(protocol.entry_id, entries))
+    assert len(ids) == 5
     draw.close()
     event = draw.partition.event(draw.event)
     assert draw.submit(commands.ChangeEvent(with_capacity(event.spec, main=4), event.version)).facts
@@ -254,11 +260,9 @@ def test_withdrawals_after_closing_change_nobody_elses_outcome(phase):
     assert statuses == ["cancelled"] * 6 + ["confirmed"] * 2 + ["waitlisted"]
 
 
-def test_draw_begun_under_rules_12_keeps_protocol_2_after_an_upgrade():
+def test_stored_draw_keeps_protocol_2():
     """Protocol 2 does not count removals, and skips a withdrawn entry."""
-    draw = PartitionDraw(rules=12)
-    early, late = draw.enter(), draw.enter()
-    draw.partition.submit(commands.AdoptRules(limits.NEWEST_RULES))
+    draw, (early, late) = recorded_draw("draw-protocol-2")
     event = draw.partition.event(draw.event)
     assert draw.submit(commands.ChangeEvent(with_capacity(event.spec, main=4), event.version)).facts
     draw.submit(commands.Cancel(early), Actor.ORGANIZER)

@@ -36,7 +36,6 @@ from veltrix.domain.facts import DRAWN, FactKind
 from veltrix.domain.notices import addressees
 from veltrix.domain.orders.registration import Origin
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import required_rules
 from veltrix.domain.values import replace
 from veltrix.lab.invariants.capacity import check_seats
 from veltrix.lab.invariants.draws import check_draws, expected_order
@@ -389,11 +388,6 @@ def test_entry_limit_refuses_both_registration_and_verification(monkeypatch):
     draw.enter()
     assert draw.verify(waiting).decision.refusal is draw.partition.register(draw.event).decision.refusal
     assert draw.verify(waiting).decision.refusal is Refusal.FULL
-
-
-def test_draw_needs_rules_11():
-    """Older rules would sell the seats in order of arrival."""
-    assert required_rules(commands.CreateEvent(draw_spec(), "key")) == 11
 
 
 def run_random_draw(seed, mode):

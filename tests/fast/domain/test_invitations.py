@@ -8,21 +8,18 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
+from tests.support.domain.partition import Partition, dummy_payload, event_spec, make_ticket_type
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import (
     Actor,
     Cancel,
-    CreateEvent,
     ExpireHold,
     Invited,
     RecordPayment,
-    Register,
     Transfer,
 )
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms, SeriesMembership, Waitlist
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import required_rules
 from veltrix.domain.validation.event import check_spec
 
 # Invitation number 50, for Ada and one companion.
@@ -30,7 +27,7 @@ ADA_INVITATION = Invited(number=50, companions=1)
 
 
 def create_invitation_only_event(**changes):
-    partition = partition_with_rules()
+    partition = Partition()
     return partition, partition.create(event_spec(invited_only=True, **changes))
 
 
@@ -98,14 +95,3 @@ def test_series_cannot_be_invitation_only():
     """Multi-date bookings, passes and rebooking do not support invitations."""
     (fault,) = check_spec(event_spec(invited_only=True, series=SeriesMembership("srs_1")))
     assert fault.code == "invited_series"
-
-
-def test_invitations_need_rules_11():
-    """Versions of the business rules before 11 ignore invitations, and would admit everybody."""
-    assert required_rules(CreateEvent(event_spec(invited_only=True), "")) == 11
-    assert (
-        required_rules(
-            Register("ada", dummy_payload("ada"), ("std",), form_version=1, invitation=ADA_INVITATION)
-        )
-        == 11
-    )

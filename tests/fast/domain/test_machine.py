@@ -2,8 +2,7 @@
 
 Commands go to an in-memory `Partition`, which returns a decision and its facts. Both are compared with the
 model's, as is the resulting state. A promotion gives freed seats to a waitlisted order; one decision makes a
-limited number of them. The model covers the features of version 4 of the business rules (add-ons and
-payments), and later versions are tested on that subset.
+limited number of them. The model covers a subset of the features; see `Scope`.
 """
 
 from __future__ import annotations
@@ -17,23 +16,22 @@ from hypothesis import Phase, currently_in_test_context, note, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 from msgspec import UNSET
-from veltrix.domain.rules.legacy import limits as legacy_limits
 
-from tests.support.domain.naive import ModelEvent, ModelRegistration, ReferenceModel
+from tests.support.domain.naive import ModelEvent, ModelRegistration
 from tests.support.domain.naive_ticketing import TicketingReferenceModel, use_count, waiters
-from tests.support.domain.partition import partition_with_rules
+from tests.support.domain.partition import Partition
 from tests.support.domain.random_commands import (
     CODE_NAMES,
     CODES,
     CommandGenerator,
     Intent,
+    Scope,
     any_intent,
     any_member_proof,
     any_spec,
     random_intent_of_kind,
     with_membership_lists,
 )
-from tests.support.rules_versions import VERSION_4
 from veltrix.domain import limits
 from veltrix.domain.codes import times_used
 from veltrix.domain.commands import (
@@ -72,20 +70,12 @@ class RulesMachine(RuleBasedStateMachine):
     """State machine that sends each command to both the rules and the model, for two events."""
 
     promotions_max: ClassVar[int] = limits.PROMOTIONS_PER_DECISION
-    rules_version: ClassVar[int] = VERSION_4
+    scope: ClassVar[Scope] = Scope.TICKETING
 
     def __init__(self) -> None:
         super().__init__()
-        self.partition = partition_with_rules(self.rules_version)
-        self.model_version = min(self.rules_version, VERSION_4)
-        """Version that limits which features the generated events and commands use."""
-        self.model = (ReferenceModel if self.rules_version < VERSION_4 else TicketingReferenceModel)(
-            self.promotions_max
-        )
-        # Rules version 13 changed these two behaviours.
-        self.model.sells_after_the_end = self.rules_version < 13
-        self.model.promotes_with_addons = self.rules_version >= 13
-        self.model.office_has_last_word = self.rules_version >= 16
+        self.partition = Partition()
+        self.model = TicketingReferenceModel(self.promotions_max)
         self.generator = CommandGenerator(self.partition, [])
         self.replica = PartitionState(0)
         self.decided: set[str] = set()
@@ -102,16 +92,16 @@ class RulesMachine(RuleBasedStateMachine):
             self.decide(self.partition.envelope(OpenEvent(), judgement.decision.event))
 
     def random_spec(self, random: Random, slug: str) -> EventSpec:
-        return any_spec(random, slug, self.model_version)
+        return any_spec(random, slug, self.scope)
 
     @rule(random=st.randoms(use_true_random=True))
     def register_several(self, random: Random) -> None:
         for _ in range(random.randint(1, 5)):
-            self.act(random_intent_of_kind("register", random, self.model_version))
+            self.act(random_intent_of_kind("register", random, self.scope))
 
     @rule(random=st.randoms(use_true_random=True))
     def run_any_command(self, random: Random) -> None:
-        self.act(any_intent(random, self.model_version))
+        self.act(any_intent(random, self.scope))
 
     def act(self, intent: Intent) -> None:
         """Turn a generated intent into a command and decide it, if the model supports it."""
@@ -123,14 +113,14 @@ class RulesMachine(RuleBasedStateMachine):
     def _is_modelled(self, envelope: Envelope) -> bool:
         """Return whether the model supports the command.
 
-        The model lacks three later changes: a transferred ticket takes its hold and payment along, a guest
+        The model lacks three rules: a transferred ticket takes its hold and payment along, a guest
         who corrects their address gets a new link, and payments for a cancelled event are handled
         differently.
         """
         body = envelope.body
         event = self.partition.state.events.get(envelope.event)
         registration = None if event is None else event.registrations.get(getattr(body, "registration", ""))
-        if self.rules_version == self.model_version or registration is None:
+        if registration is None:
             return True
         match body:
             case Transfer(ticket_number=int()):
@@ -379,16 +369,14 @@ class FewPromotionsMachine(RulesMachine):
     promotions_max = 2
 
 
-class OldRulesMachine(RulesMachine):
-    """Variant that runs under rules version 3."""
+class PlainMachine(RulesMachine):
+    """Variant without add-ons and payments, whose events have sale windows and more often holds."""
 
-    rules_version = 3
+    scope = Scope.PLAIN
 
 
 class MembersMachine(RulesMachine):
     """Variant in which ticket types require membership lists, and most buyers bring a proof."""
-
-    rules_version = limits.NEWEST_RULES
 
     def __init__(self, random: Random) -> None:
         super().__init__()
@@ -415,8 +403,6 @@ class MembersMachine(RulesMachine):
 class OfficeMachine(RulesMachine):
     """Variant in which the organizer overtakes the waitlist, sells while closed, and changes prices."""
 
-    rules_version = limits.NEWEST_RULES
-
     def __init__(self, random: Random) -> None:
         super().__init__()
         self.random = random
@@ -442,7 +428,7 @@ class OfficeMachine(RulesMachine):
             change = ChangeEvent(replace(event.spec, ticket_types=ticket_types), event.version)
             self.decide(self.partition.envelope(change, event.id))
         else:
-            self.act(any_intent(self.random, self.model_version))
+            self.act(any_intent(self.random, self.scope))
 
     def decide(self, envelope: Envelope) -> Judgement:
         body = envelope.body
@@ -476,29 +462,28 @@ class TestFewPromotionsMachine(FewPromotionsMachine.TestCase):  # type: ignore[m
 
     @pytest.fixture(autouse=True)
     def _few_promotions(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(legacy_limits, "PROMOTIONS_PER_DECISION", FewPromotionsMachine.promotions_max)
+        monkeypatch.setattr(limits, "PROMOTIONS_PER_DECISION", FewPromotionsMachine.promotions_max)
 
 
-class TestOldRulesMachine(OldRulesMachine.TestCase):  # type: ignore[misc, valid-type] # Hypothesis makes the class
+class TestPlainMachine(PlainMachine.TestCase):  # type: ignore[misc, valid-type] # Hypothesis makes the class
     settings = settings(without_explaining, max_examples=20)
 
 
 @pytest.mark.alike(every=3)
 @pytest.mark.parametrize("promotions_max", [limits.PROMOTIONS_PER_DECISION, 2])
-@pytest.mark.parametrize("rules_version", [VERSION_4, limits.NEWEST_RULES])
+@pytest.mark.parametrize("scope", [Scope.PLAIN, Scope.TICKETING])
 @pytest.mark.parametrize("seed", range(30))
 def test_rules_match_the_model_on_long_random_walks(
-    monkeypatch: pytest.MonkeyPatch, promotions_max: int, rules_version: int, seed: int
+    monkeypatch: pytest.MonkeyPatch, promotions_max: int, scope: Scope, seed: int
 ):
     """Long walks reach states that Hypothesis' short sequences do not."""
-    for module in (limits, legacy_limits):
-        monkeypatch.setattr(module, "PROMOTIONS_PER_DECISION", promotions_max)
-    monkeypatch.setattr(RulesMachine, "rules_version", rules_version)
+    monkeypatch.setattr(limits, "PROMOTIONS_PER_DECISION", promotions_max)
+    monkeypatch.setattr(RulesMachine, "scope", scope)
     random = Random(seed)
     machine = RulesMachine() if promotions_max > 2 else FewPromotionsMachine()
     machine.publish(random)
     for _ in range(120):
-        machine.act(any_intent(random, machine.model_version))
+        machine.act(any_intent(random, machine.scope))
         machine.state_matches_model()
 
 
@@ -523,7 +508,7 @@ def test_rules_for_members_match_the_model_on_random_walks():
         machine = MembersMachine(random)
         machine.publish(random)
         for _ in range(120):
-            machine.act(any_intent(random, machine.model_version))
+            machine.act(any_intent(random, machine.scope))
         machine.state_matches_model()
         refusals += machine.refusals
     assert min(refusals[Refusal.MEMBERSHIP_REQUIRED], refusals[Refusal.TICKETS_PER_MEMBER]) >= 10

@@ -2,12 +2,11 @@
 
 import pytest
 
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
+from tests.support.domain.partition import Partition, dummy_payload, event_spec, make_ticket_type
 from veltrix.domain.commands import (
     Actor,
     AddTicket,
     Allowance,
-    CreateEvent,
     ExpireHold,
     Invited,
     RecordPayment,
@@ -16,7 +15,6 @@ from veltrix.domain.commands import (
 from veltrix.domain.events.event import BankTransfer, MembershipTerms, PaymentTerms
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import Since, required_rules
 from veltrix.domain.validation.event import check_spec
 
 CLUB = MembershipTerms("club")
@@ -24,7 +22,7 @@ AS_ADA = {"person": "ada", "memberships": {"club": 1}}
 
 
 def create_event(*ticket_types, **changes):
-    partition = partition_with_rules()
+    partition = Partition()
     return partition, partition.create(event_spec(ticket_types=ticket_types, **changes))
 
 
@@ -75,9 +73,7 @@ def test_an_invited_companion_gets_no_members_ticket():
     assert by_buyer.decision.refusal is Refusal.MEMBERSHIP_REQUIRED
 
 
-def test_a_list_needs_the_new_rules_and_a_ticket_type_for_people():
-    spec = event_spec(ticket_types=(make_ticket_type("std", membership=CLUB),))
-    assert required_rules(CreateEvent(spec, "key")) == Since.MEMBERSHIPS
+def test_a_list_needs_a_ticket_type_for_people():
     dinner = make_ticket_type("dinner", addon_to=(), membership=CLUB)
     faults = check_spec(event_spec(ticket_types=(make_ticket_type("std"), dinner)))
     assert [fault.code for fault in faults] == ["membership_of_addon"]

@@ -3,15 +3,15 @@
 import pytest
 
 from tests.support.domain.partition import (
+    Partition,
     dummy_payload,
     event_spec,
     fact_kinds,
     make_ticket_type,
-    partition_with_rules,
     with_capacity,
 )
 from tests.support.draws import PartitionDraw
-from veltrix.domain import commands, limits
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import AccessCode, Discount, DiscountKind, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
@@ -27,8 +27,8 @@ PAYLOAD = dummy_payload("cmd_guest")
 class FullEvent:
     """An event whose seats `first` has taken, and whose waitlist is still empty."""
 
-    def __init__(self, seats=1, rules=limits.NEWEST_RULES, **changes):
-        self.partition = partition_with_rules(rules)
+    def __init__(self, seats=1, **changes):
+        self.partition = Partition()
         self.id = self.partition.create(event_spec(seats, **{"waitlist": Waitlist(size=5)} | changes))
         self.first = self.order(*["std"] * seats)
 
@@ -85,13 +85,6 @@ def test_staff_give_out_a_seat_that_the_closed_sale_leaves_empty(fields):
     assert event.add_guest(while_closed=True, device="dev_1").decision.refusal is Refusal.FULL
 
 
-def test_earlier_rules_keep_the_seat_empty_and_ignore_the_option():
-    event = closed_with_a_returned_seat(rules=15)
-    assert event.add_guest(while_closed=True, device="dev_1").decision.refusal is Refusal.FULL
-    event.add_guest(while_closed=True, ahead_of_waitlist=True)
-    assert event.statuses == ["cancelled", "waitlisted", "waitlisted"]
-
-
 def test_rebooked_order_still_queues_while_the_sale_is_closed():
     event = closed_with_a_returned_seat()
     event.add_guest(order="ord_1")
@@ -112,12 +105,10 @@ def test_only_staff_move_a_ticket_into_an_idle_seat():
     assert event.submit(move).decision.refusal is None
 
 
-@pytest.mark.parametrize(
-    ("rules", "has_begun", "is_seated"), [(16, False, False), (16, True, True), (15, False, True)]
-)
-def test_paused_waitlist_keeps_its_claim_until_the_slot_begins(rules, has_begun, is_seated):
+@pytest.mark.parametrize("has_begun", [False, True])
+def test_paused_waitlist_keeps_its_claim_until_the_slot_begins(has_begun):
     row = ProgrammeItem("11:00", event_spec().title, slots=SlotRow("tour", 60, 4, 1, ("std",)))
-    partition = partition_with_rules(rules)
+    partition = Partition()
     event = partition.create(event_spec(2, programme=(row,), waitlist=Waitlist(size=5)))
 
     def order(person, slot, **fields):
@@ -132,7 +123,7 @@ def test_paused_waitlist_keeps_its_claim_until_the_slot_begins(rules, has_begun,
     if has_begun:
         partition.now_ms = partition.event(event).spec.starts_ms() + 61 * 60_000
     order("rebooked", "tour/4", order="ord_1")
-    assert partition.statuses(event).count("confirmed") == 1 + is_seated
+    assert partition.statuses(event).count("confirmed") == 1 + has_begun
 
 
 def test_admitted_guests_get_exactly_the_missing_seats():
@@ -216,12 +207,9 @@ def priced_event(*other_types, **changes):
     return FullEvent(3, ticket_types=ticket_types, payment=PaymentTerms(at_door=True), **changes)
 
 
-@pytest.mark.parametrize(
-    ("rules", "new_minor", "charged_minor"),
-    [(limits.NEWEST_RULES, 4_000, 4_000), (limits.NEWEST_RULES, 50_000, 40_000), (15, 4_000, 40_000)],
-)
-def test_promoted_ticket_gets_only_a_lower_price(rules, new_minor, charged_minor):
-    event = priced_event(rules=rules)
+@pytest.mark.parametrize(("new_minor", "charged_minor"), [(4_000, 4_000), (50_000, 40_000)])
+def test_promoted_ticket_gets_only_a_lower_price(new_minor, charged_minor):
+    event = priced_event()
     waiting = event.order()
     event.set_prices(std=new_minor)
     assert event.prices_of(event.first) == [40_000] * 3

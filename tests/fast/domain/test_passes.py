@@ -12,12 +12,11 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.support.domain.conference import registration_after, submit_as_buyer
-from tests.support.domain.partition import Partition, event_spec, make_ticket_type, partition_with_rules
+from tests.support.domain.partition import Partition, event_spec, make_ticket_type
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import PassTerms, PaymentTerms, RefundStep, Waitlist
 from veltrix.domain.facts import WITHDRAWN, FactKind
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
 from veltrix.domain.orders.registration import MoneySource, PassVisit, PaymentState, RegistrationStatus
@@ -50,8 +49,7 @@ OCCURRENCE = event_spec(
 
 @pytest.fixture
 def partition():
-    """An empty partition under the newest rules."""
-    return partition_with_rules(NEWEST_RULES)
+    return Partition()
 
 
 @pytest.fixture

@@ -22,7 +22,6 @@ from tests.support.domain.partition import (
     dummy_payload,
     event_spec,
     make_ticket_type,
-    partition_with_rules,
     text,
     with_capacity,
 )
@@ -49,7 +48,6 @@ from veltrix.domain.events.event import (
     Window,
 )
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import Origin, PaymentMethod
 from veltrix.domain.outcomes import Refusal as R  # noqa: N817 - the tables below read better
 from veltrix.domain.values import replace
@@ -58,14 +56,8 @@ PRECEDENCE = list(R)
 PAST_SALE_WINDOW = Window(opens_ms=None, closes_ms=1)
 
 
-class Reasons(frozenset[R]):
-    """The refusal reasons that a case must make true, and the rules version to use."""
-
-    rules = NEWEST_RULES
-
-    def partition(self) -> Partition:
-        return partition_with_rules(self.rules)
-
+Reasons = frozenset[R]
+"""The refusal reasons that a case must make true."""
 
 Case = Callable[[Reasons], Judgement]
 
@@ -97,7 +89,7 @@ def sender_for(reasons: Reasons) -> dict[str, Any]:
 
 
 def create_event(reasons: Reasons) -> Judgement:
-    partition = reasons.partition()
+    partition = Partition()
     if R.SLUG_TAKEN in reasons:
         partition.create(event_spec())
     spec = event_spec(pools=()) if R.INVALID_CHANGE in reasons else event_spec()
@@ -105,7 +97,7 @@ def create_event(reasons: Reasons) -> Judgement:
 
 
 def change_event(reasons: Reasons) -> Judgement:
-    partition = reasons.partition()
+    partition = Partition()
     event = partition.create(SPEC)
     set_event_status(partition, event, reasons)
     spec = replace(SPEC, slug="other") if R.INVALID_CHANGE in reasons else replace(SPEC, one_per_email=True)
@@ -114,14 +106,14 @@ def change_event(reasons: Reasons) -> Judgement:
 
 
 def close_event(reasons: Reasons) -> Judgement:
-    partition = reasons.partition()
+    partition = Partition()
     event = partition.create(SPEC, opened=R.NOT_OPEN not in reasons)
     set_event_status(partition, event, reasons)
     return partition.submit(commands.CloseEvent(), event, **sender_for(reasons))
 
 
 def cancel_day(reasons: Reasons) -> Judgement:
-    partition = reasons.partition()
+    partition = Partition()
     spec = SPEC.with_days(
         Day(f"day-{day}", f"2031-05-0{day}T10:00", f"2031-05-0{day}T12:00") for day in (1, 2)
     )
@@ -134,7 +126,7 @@ def cancel_day(reasons: Reasons) -> Judgement:
 
 
 def end_event(reasons: Reasons) -> Judgement:
-    partition = reasons.partition()
+    partition = Partition()
     event = partition.create(SPEC, opened=R.NOT_OPEN not in reasons)
     set_event_status(partition, event, reasons)
     if R.NOT_ENDED_YET not in reasons:
@@ -192,7 +184,7 @@ def _register_spec(reasons: Reasons, now_ms: int) -> EventSpec:
 
 def register_unpaid(reasons: Reasons) -> Judgement:
     """Order a second unpaid ticket for an event that limits unpaid tickets."""
-    partition = reasons.partition()
+    partition = Partition()
     spec = replace(
         with_capacity(SPEC, main=1 if R.WAITLIST_FULL in reasons else 5),
         ticket_types=(make_ticket_type("std", price_minor=100),),
@@ -212,7 +204,7 @@ def register_unpaid(reasons: Reasons) -> Judgement:
 
 
 def register(reasons: Reasons) -> Judgement:
-    partition = reasons.partition()
+    partition = Partition()
     event = partition.create(replace(SPEC, waitlist=Waitlist(1)))
     used_code = "side" if R.ACCESS_CODE_INVALID in reasons else "used"
     invitation = commands.Invited(7, companions=9) if R.INVITATION_USED in reasons else UNSET
@@ -252,7 +244,7 @@ def register(reasons: Reasons) -> Judgement:
 
 def register_as_member(reasons: Reasons) -> Judgement:
     """Order tickets of two lists."""
-    partition = reasons.partition()
+    partition = Partition()
     ticket_types = tuple(make_ticket_type(key, membership=MembershipTerms(key)) for key in ("club", "choir"))
     event = partition.create(event_spec(ticket_types=ticket_types, one_per_email=True))
     if R.ALREADY_REGISTERED in reasons:
@@ -271,7 +263,7 @@ class TargetRegistration:
     """A two-ticket registration, set up so that the given reasons apply to commands about it."""
 
     def __init__(self, reasons: Reasons, *, held: bool = False, has_pass: bool = False) -> None:
-        self.partition = reasons.partition()
+        self.partition = Partition()
         holds = Holds(60, registrant_may_confirm=R.ORGANIZER_MUST_CONFIRM not in reasons) if held else None
         may_leave = R.ORGANIZER_MUST_CHANGE not in reasons
         spec = replace(SPEC, holds=holds, passing_on=may_leave, returning=may_leave)
@@ -456,7 +448,7 @@ def choose_addon(reasons: Reasons) -> Judgement:
 
 def change_seats(reasons: Reasons) -> Judgement:
     """Reseat two of three tickets, which initially have seats 1 to 3."""
-    partition = reasons.partition()
+    partition = Partition()
     event = partition.create(event_spec(5, hall="[main]\nA: 1-5"))
     order = partition.registered(event, "std", "std", "std")
     seats = "/A/3" if R.SEAT_TAKEN in reasons else "/A/4", "/A/9" if R.SEAT_NOT_OFFERED in reasons else "/A/5"
@@ -573,7 +565,7 @@ def use_pass(reasons: Reasons) -> Judgement:
 
 
 def delete_event(reasons: Reasons) -> Judgement:
-    partition = reasons.partition()
+    partition = Partition()
     event = partition.create(SPEC, opened=R.NOT_DELETABLE in reasons)
     return partition.submit(commands.DeleteEvent(), event, **sender_for(reasons))
 
@@ -704,32 +696,6 @@ REASONS_BY_CASE: dict[Case, tuple[R, ...]] = {
         R.NOT_CHECKED_IN,
     ),
 }
-# Reasons that rules version 1 does not report.
-NOT_IN_RULES_1 = {
-    *(R.ADDON_NOT_ALLOWED, R.PRICE_REFUSED, R.PAYMENT_REFUSED),
-    *(R.ORGANIZER_MUST_CHANGE, R.TEST_MODE_TICKET),
-    *(R.NOT_INVITED, R.INVITATION_USED, R.SLOT_NOT_OFFERED),
-}
-# Further reasons to skip under rules version 1. `set(R)` skips the whole case.
-NOT_IN_RULES_1_BY_CASE: dict[Case, set[R]] = {
-    register_as_member: set(R),
-    register_unpaid: set(R),
-    change_seats: set(R),
-    approve: set(R),
-    decline: set(R),
-    verify_entry: set(R),
-    give_up_beacon: set(R),
-    move_entry: set(R),
-    admit_guest: set(R),
-    pay: set(R),
-    refund: set(R),
-    choose_addon: set(R),
-    check_in_on_list: set(R),
-    delete_event: set(R),
-    cancel_day: set(R),
-    use_pass: set(R),
-    transfer_ticket: {R.ALREADY_REGISTERED, R.TICKETS_PER_PERSON},
-}
 
 # Groups of mutually exclusive reasons, for any command.
 EXCLUSIVE = (
@@ -800,22 +766,18 @@ def can_coincide(case: Case, reasons: set[R]) -> bool:
 
 
 def cases() -> Iterator[Any]:
-    """Yield each case's single reasons and compatible pairs, under the newest and the first rules."""
+    """Yield each case's single reasons and compatible pairs."""
     for case, listed in REASONS_BY_CASE.items():
         for size in (1, 2):
             for reasons in combinations(listed, size):
                 if can_coincide(case, set(reasons)):
                     name = f"{case.__name__}:{'+'.join(reasons)}"
-                    yield pytest.param(case, reasons, NEWEST_RULES, id=name)
-                    if not set(reasons) & (NOT_IN_RULES_1 | NOT_IN_RULES_1_BY_CASE.get(case, set())):
-                        yield pytest.param(case, reasons, 1, id=f"{name}:before")
+                    yield pytest.param(case, reasons, id=name)
 
 
-@pytest.mark.parametrize(("case", "reasons", "rules"), list(cases()))
-def test_reason_with_the_highest_precedence_is_reported(case: Case, reasons: tuple[R, ...], rules: int):
-    state = Reasons(reasons)
-    state.rules = rules
-    decision = case(state).decision
+@pytest.mark.parametrize(("case", "reasons"), list(cases()))
+def test_reason_with_the_highest_precedence_is_reported(case: Case, reasons: tuple[R, ...]):
+    decision = case(Reasons(reasons)).decision
     assert decision.refusal is min(reasons, key=PRECEDENCE.index), decision.detail
 
 

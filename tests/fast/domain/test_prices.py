@@ -9,9 +9,8 @@ from __future__ import annotations
 import pytest
 
 from tests.support.domain.conference import registration_after
-from tests.support.domain.partition import Partition, event_spec, make_ticket_type, partition_with_rules
-from tests.support.rules_versions import CHOSEN_PRICES
-from veltrix.domain import commands, limits
+from tests.support.domain.partition import Partition, event_spec, make_ticket_type
+from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import AccessCode, Discount, DiscountKind, EventSpec, PaymentTerms
 from veltrix.domain.outcomes import Refusal
@@ -40,8 +39,7 @@ def flexible_price_spec(**changes: object) -> EventSpec:
 
 @pytest.fixture
 def partition() -> Partition:
-    """An empty partition under the current rules."""
-    return partition_with_rules()
+    return Partition()
 
 
 def test_chosen_price_replaces_the_default_and_can_be_discounted(partition: Partition):
@@ -67,15 +65,6 @@ def test_organizers_may_go_below_the_minimum(partition: Partition):
     event = partition.create(flexible_price_spec())
     order = registration_after(partition.register(event, "std", prices=(0,), actor=Actor.ORGANIZER))
     assert order.total_minor() == 0
-
-
-def test_older_rules_ignore_a_chosen_price():
-    """`CHOSEN_PRICES` is the rules version that added the feature. Older logs must replay unchanged."""
-    partition = partition_with_rules(CHOSEN_PRICES - 1)
-    event = partition.create(flexible_price_spec())
-    assert registration_after(partition.register(event, "std", prices=(1_000,))).total_minor() == 2_500
-    partition.submit(commands.AdoptRules(CHOSEN_PRICES), "", actor=Actor.SYSTEM)
-    assert registration_after(partition.register(event, "std", prices=(1_000,))).total_minor() == 1_000
 
 
 def test_ticket_type_that_needs_a_code_is_sold_only_with_a_matching_code(partition: Partition):

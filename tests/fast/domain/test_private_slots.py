@@ -1,23 +1,22 @@
 """The law that no sequence of a buyer's commands splits a private group, or makes it too small."""
 
 from collections import Counter
+from functools import partial
 from random import Random
 
-import pytest
-
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
+from tests.support.domain.partition import Partition, dummy_payload, event_spec, make_ticket_type
+from tests.support.domain.recorded import recorded_orders
 from veltrix.domain.commands import Actor, Cancel, Move, Register, Transfer
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow, row_key_of
 from veltrix.domain.orders.registration import SEATED
-from veltrix.domain.rules_versions import Fix
 
 SMALLEST = {"vault": 2, "hall": 4}
 SLOTS = [f"{room}/{number}" for room in SMALLEST for number in (1, 2)]
 
 
-def booked_room(rules, people):
-    """Return a partition, its event, and a function that sends a command as the buyer of the first slot."""
-    partition = partition_with_rules(rules)
+def booked_room(people):
+    """Return a partition, and its order of the first slot."""
+    partition = Partition()
     rows = [
         SlotRow(key, 30, 2, 6, ("std",), exclusive=True, min_people=least) for key, least in SMALLEST.items()
     ]
@@ -28,18 +27,18 @@ def booked_room(rules, people):
     )
     request = Register("ada", dummy_payload("ada"), ("std",) * people, 1, slots=(SLOTS[0],) * people)
     order = partition.submit(request, event, actor=Actor.REGISTRANT).decision.subject
-
-    def send(command, *arguments, **options):
-        return partition.submit(
-            command(order, *arguments, **options), event, actor=Actor.REGISTRANT, holder=1
-        ).decision
-
-    return partition, event, send
+    return partition, partition.registration(order)
 
 
-def is_ever_broken(rules, seed):
+def send_as_buyer(partition, order, command, *arguments, **options):
+    body = command(order.id, *arguments, **options)
+    return partition.submit(body, order.event, actor=Actor.REGISTRANT, holder=1).decision
+
+
+def is_ever_broken(seed):
     random = Random(seed)
-    partition, event, send = booked_room(rules, people=5)
+    partition, booking = booked_room(people=5)
+    send = partial(send_as_buyer, partition, booking)
     for step in range(12):
         number, *others = random.sample(range(1, 6), random.randint(1, 3))
         match random.randrange(4):
@@ -53,7 +52,7 @@ def is_ever_broken(rules, seed):
                 send(Transfer, f"friend{step}", dummy_payload(f"friend{step}"), number)
         orders = [
             order
-            for order in partition.state_of(event).registrations.values()
+            for order in partition.state_of(booking.event).registrations.values()
             if order and order.status in SEATED
         ]
         people = Counter(ticket.slot for order in orders for ticket in order.tickets())
@@ -62,14 +61,14 @@ def is_ever_broken(rules, seed):
     return False
 
 
-@pytest.mark.parametrize("rules", [Fix.PRIVATE_GROUPS.since - 1, Fix.PRIVATE_GROUPS.since])
-def test_a_private_group_stays_whole(rules):
-    assert any(is_ever_broken(rules, seed) for seed in range(40)) == (rules < Fix.PRIVATE_GROUPS.since)
+def test_a_private_group_stays_whole():
+    assert not any(is_ever_broken(seed) for seed in range(40))
 
 
-def test_an_order_from_before_the_update_returns_single_tickets_and_still_moves():
-    partition, _, send = booked_room(Fix.PRIVATE_GROUPS.since - 1, people=2)
-    partition.state.rules_version = Fix.PRIVATE_GROUPS.since
+def test_an_order_without_a_stored_group_size_returns_single_tickets_and_still_moves():
+    """The recorded order has two tickets for the first slot."""
+    partition, (order,) = recorded_orders("private-slot")
+    send = partial(send_as_buyer, partition, order)
     assert send(Move, 1, "std", slot="vault/2").refusal is None
     assert send(Cancel, 2).refusal is None
     assert send(Move, 1, "std", slot="vault/1").refusal is None

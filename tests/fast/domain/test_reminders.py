@@ -9,7 +9,6 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -21,8 +20,7 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.mail.kinds import spec_of
 from veltrix.domain.notices import expires_ms, fan_out
 from veltrix.domain.orders.registration import RegistrationStatus
-from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.rules_versions import Since
+from veltrix.domain.outcomes import Outcome
 from veltrix.domain.state import evolve
 from veltrix.domain.validation.event import check_spec
 from veltrix.domain.values import replace
@@ -43,16 +41,6 @@ def spec_starting_in(hours: float, **changes: Any) -> EventSpec:
     )
 
 
-# Run under the version of the business rules that introduced reminders, and under the newest.
-both_rules = pytest.mark.parametrize("rules", [Since.REMINDERS, limits.NEWEST_RULES])
-
-
-def partition_with_rules(rules: int) -> Partition:
-    partition = Partition()
-    partition.submit(commands.AdoptRules(rules), actor=Actor.SYSTEM)
-    return partition
-
-
 def remind(partition: Partition, event: str) -> bool:
     """Send the periodic `Remind` command, and return whether it produced a reminder."""
     judgement = partition.submit(commands.Remind(), event, actor=Actor.SYSTEM)
@@ -61,9 +49,8 @@ def remind(partition: Partition, event: str) -> bool:
     return bool(judgement.facts)
 
 
-@both_rules
-def test_default_reminder_is_sent_once_24_hours_before_the_start(rules: int):
-    partition = partition_with_rules(rules)
+def test_default_reminder_is_sent_once_24_hours_before_the_start():
+    partition = Partition()
     event = partition.create(spec_starting_in(30))
     partition.now_ms = NOW_MS + 6 * HOUR_MS - 1
     assert not remind(partition, event)
@@ -74,17 +61,15 @@ def test_default_reminder_is_sent_once_24_hours_before_the_start(rules: int):
     assert not remind(partition, event)
 
 
-@both_rules
-def test_empty_reminder_list_disables_reminders(rules: int):
-    partition = partition_with_rules(rules)
+def test_empty_reminder_list_disables_reminders():
+    partition = Partition()
     event = partition.create(spec_starting_in(30, reminders=()))
     partition.now_ms += 29 * HOUR_MS
     assert not remind(partition, event)
 
 
-@both_rules
-def test_draft_cancelled_and_started_events_send_no_reminder(rules: int):
-    partition = partition_with_rules(rules)
+def test_draft_cancelled_and_started_events_send_no_reminder():
+    partition = Partition()
     draft, cancelled, begun = (
         partition.create(spec_starting_in(30, slug=slug), opened=slug != "a") for slug in "abc"
     )
@@ -96,23 +81,8 @@ def test_draft_cancelled_and_started_events_send_no_reminder(rules: int):
     assert not remind(partition, begun)
 
 
-def test_rules_without_reminders_refuse_the_command_as_unknown():
-    """`Partition()` uses rules version 1. Its releases could not decode `Remind`, and replays must match."""
+def test_reminder_goes_to_confirmed_registrations_and_expires_at_the_start():
     partition = Partition()
-    event = partition.create(spec_starting_in(30))
-    partition.now_ms += 10 * HOUR_MS
-    before = partition.state.log_time_ms
-    judgement = partition.submit(commands.Remind(), event, actor=Actor.SYSTEM)
-    decision = judgement.decision
-    assert (decision.outcome, decision.refusal) == (Outcome.REFUSED, Refusal.UNKNOWN_VERSION)
-    assert decision.detail == "kind 'remind' is unknown"
-    assert (decision.command, decision.kind, decision.event) == ("", "", "")
-    assert (partition.state.log_time_ms, judgement.facts) == (before, [])
-
-
-@both_rules
-def test_reminder_goes_to_confirmed_registrations_and_expires_at_the_start(rules: int):
-    partition = partition_with_rules(rules)
     event = partition.create(spec_starting_in(30))
     partition.now_ms += 6 * HOUR_MS
     fact = partition.submit(commands.Remind(), event, actor=Actor.SYSTEM).facts[0]
@@ -152,12 +122,11 @@ STEPS = st.one_of(
 )
 
 
-@both_rules
 @given(st.lists(STEPS, max_size=40), st.booleans())
 def test_reminders_are_neither_repeated_nor_missed_under_random_changes(
-    rules: int, steps: list[tuple[str, object]], cancels: bool
+    steps: list[tuple[str, object]], cancels: bool
 ):
-    partition = partition_with_rules(rules)
+    partition = Partition()
     event = partition.create(spec_starting_in(50))
     start_version = 0
     covered = set[tuple[int, int]]()
@@ -200,13 +169,11 @@ def test_reminders_are_neither_repeated_nor_missed_under_random_changes(
     assert (partition.event(event).status is EventStatus.CANCELLED) == cancels
 
 
-@both_rules
 @given(st.lists(STEPS, max_size=25))
-def test_replica_built_from_facts_has_the_same_reminder_state(rules: int, steps: list[tuple[str, object]]):
+def test_replica_built_from_facts_has_the_same_reminder_state(steps: list[tuple[str, object]]):
     partition = Partition()
     replica = Partition().state
-    judgements = [partition.submit(commands.AdoptRules(rules), actor=Actor.SYSTEM)]
-    judgements.append(partition.submit(commands.CreateEvent(spec_starting_in(50), "key_hash")))
+    judgements = [partition.submit(commands.CreateEvent(spec_starting_in(50), "key_hash"))]
     event = judgements[-1].decision.event
     judgements.append(partition.submit(commands.OpenEvent(), event))
     for action, value in steps:

@@ -1,6 +1,6 @@
 """Tests the command that restores an event's VAT history."""
 
-from tests.support.domain.partition import event_spec, make_ticket_type, partition_with_rules
+from tests.support.domain.partition import Partition, event_spec, make_ticket_type
 from veltrix.domain.commands import CancelEvent, RestoreVat
 from veltrix.domain.events.event import VatHistory
 from veltrix.domain.outcomes import Refusal
@@ -9,7 +9,7 @@ HISTORY = VatHistory(kept=(make_ticket_type("std", tax_bp=1900),))
 
 
 def test_a_cancelled_event_gets_its_history_once_and_keeps_the_time_of_its_cancellation():
-    partition = partition_with_rules()
+    partition = Partition()
     event = partition.create(event_spec())
     cancelled = partition.submit(CancelEvent(), event).facts[0].event_after
     partition.now_ms += 1_000

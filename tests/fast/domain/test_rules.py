@@ -12,7 +12,6 @@ earlier ones.
 from __future__ import annotations
 
 import pytest
-from veltrix.domain.rules.legacy import limits as legacy_limits
 
 from tests.support.domain.partition import (
     Partition,
@@ -20,14 +19,12 @@ from tests.support.domain.partition import (
     event_spec,
     fact_kinds,
     make_ticket_type,
-    partition_with_rules,
     with_capacity,
 )
 from tests.support.domain.random_commands import UNTIL_EVENT_END_S
-from tests.support.rules_versions import VERSION_4
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor, Envelope
-from veltrix.domain.decider import Judgement, RulesUnknown, judge, refuse_record
+from veltrix.domain.decider import Judgement, judge, refuse_record
 from veltrix.domain.events.event import (
     AccessCode,
     EventStatus,
@@ -44,10 +41,9 @@ from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.values import replace
 
 
-@pytest.fixture(params=[1, limits.NEWEST_RULES], ids="rules-{}".format)
-def partition(request: pytest.FixtureRequest) -> Partition:
-    """An empty partition, under the first rules and under the current ones."""
-    return partition_with_rules(request.param)
+@pytest.fixture
+def partition() -> Partition:
+    return Partition()
 
 
 @pytest.mark.parametrize(
@@ -122,8 +118,7 @@ def test_removing_the_waitlist_does_not_let_newcomers_overtake(partition: Partit
 def test_promotions_beyond_the_per_decision_limit_follow_with_the_next_command(
     partition: Partition, monkeypatch: pytest.MonkeyPatch
 ):
-    for module in (limits, legacy_limits):
-        monkeypatch.setattr(module, "PROMOTIONS_PER_DECISION", 1)
+    monkeypatch.setattr(limits, "PROMOTIONS_PER_DECISION", 1)
     event = partition.create(event_spec(capacity=1, waitlist=Waitlist(size=9)))
     first = partition.registered(event)
     for _ in range(4):
@@ -181,10 +176,9 @@ def test_transfer_fact_includes_the_previous_registration(partition: Partition, 
     assert (fact.person, fact.previous, fact.ticket_number) == ("bob", before, ticket_number)
     after = partition.registration(registration)
     assert (after.person, after.holder) == (("bob", 2) if whole else ("ann", 1))
-    # Since rules version 4, a single transferred ticket becomes a registration of its own.
-    splits = not whole and partition.state.rules_version >= VERSION_4
-    assert [other.registration.person for other in received] == (["bob"] if splits else [])
-    assert after.items[0].holder == (1 if splits else 2)
+    # A single transferred ticket becomes a registration of its own.
+    assert [other.registration.person for other in received] == ([] if whole else ["bob"])
+    assert after.items[0].holder == (2 if whole else 1)
 
 
 def test_hold_extension_is_capped_at_the_maximum_duration(partition: Partition):
@@ -338,14 +332,6 @@ def test_lowering_capacity_keeps_existing_registrations(partition: Partition):
     ]
 
 
-def test_unknown_rules_version_raises_instead_of_deciding(partition: Partition):
-    with pytest.raises(RulesUnknown):
-        partition.submit(commands.AdoptRules(99))
-    partition.state.rules_version = 99
-    with pytest.raises(RulesUnknown):
-        partition.submit(commands.CreateEvent(event_spec(), "key_hash"))
-
-
 def test_adopting_rules_records_a_fact_and_the_version(partition: Partition):
     version = partition.state.rules_version
     judgement = partition.submit(commands.AdoptRules(version))
@@ -421,7 +407,7 @@ def test_ids_come_from_the_command_and_log_time(partition: Partition):
     """The same command at the same log time makes the same ids on every replay."""
     event_ids = []
     for _ in range(2):
-        replay = partition_with_rules(partition.state.rules_version)
+        replay = Partition()
         envelope: Envelope = replay.envelope(commands.CreateEvent(event_spec(), "key_hash"))
         judgement = judge(replay.state, envelope, replay.state.next_offset, replay.now_ms)
         event_ids.append(judgement.decision.event)
@@ -431,8 +417,6 @@ def test_ids_come_from_the_command_and_log_time(partition: Partition):
 
 def test_attendee_can_be_removed_from_a_cancelled_registration(partition: Partition):
     """The remaining data is re-encrypted. That needs the current version, and notifies nobody."""
-    # Removing an attendee needs at least rules version 3.
-    partition.submit(commands.AdoptRules(max(3, partition.state.rules_version)), actor=Actor.SYSTEM)
     event = partition.create(event_spec())
     registration = partition.registered(event, "std", "std")
     partition.submit(commands.Cancel(registration), event)
@@ -459,7 +443,6 @@ def test_key_in_use_is_attributed_to_a_guest_only_if_all_its_data_is_theirs(part
 
     A key that still protects other people's data must be refused, and the refusal must not name the key.
     """
-    partition.submit(commands.AdoptRules(max(3, partition.state.rules_version)), actor=Actor.SYSTEM)
     event = partition.create(event_spec())
     registration = partition.registration(partition.registered(event))
     key_id = registration.payload.key_id

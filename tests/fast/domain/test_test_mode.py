@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.domain.conference import conference, registration_after, submit_as_buyer
 from tests.support.domain.online_payments import FIRST_PAYMENT, open_payment, record_provider_payment
-from tests.support.domain.partition import Partition, fact_kinds, partition_with_rules
+from tests.support.domain.partition import Partition, fact_kinds
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms
@@ -22,8 +22,7 @@ from veltrix.domain.outcomes import Refusal
 
 @pytest.fixture
 def partition():
-    """An empty partition under the current rules."""
-    return partition_with_rules()
+    return Partition()
 
 
 @pytest.fixture
@@ -169,7 +168,7 @@ def test_test_payment_also_marks_a_ticket_transferred_during_checkout(partition:
 
 def test_real_bank_transfer_turns_a_test_ticket_into_a_real_one():
     """Real money must stay recorded and refundable when test mode ends."""
-    partition = partition_with_rules()
+    partition = Partition()
     event = partition.create(conference(payment=PaymentTerms(at_door=True, online=OnlinePayment())))
     registration = register_online(partition, event)
     pay_in_test_mode(partition, registration)

@@ -6,8 +6,7 @@ one place each: the alternative workshops `rust` and `cook` (€50), and a dinne
 ticket type that needs a seat in each capacity pool.
 
 Commands go to an in-memory `Partition`, which returns a decision and its facts. Amounts (`_minor`) are in
-cents. A rules version is a numbered revision of the business rules; old versions stay in use for replay and
-upgrades.
+cents.
 """
 
 from __future__ import annotations
@@ -32,10 +31,9 @@ from tests.support.domain.partition import (
     event_spec,
     fact_kinds,
     make_ticket_type,
-    partition_with_rules,
     with_capacity,
 )
-from tests.support.rules_versions import VERSION_4
+from tests.support.domain.recorded import recorded_partition
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
@@ -66,8 +64,7 @@ from veltrix.domain.values import replace
 
 @pytest.fixture
 def partition() -> Partition:
-    """An empty partition under the current rules."""
-    return partition_with_rules()
+    return Partition()
 
 
 def ticket_of_type(registration: Registration, key: str) -> Ticket:
@@ -143,27 +140,19 @@ def test_newcomer_does_not_overtake_pending_promotions(partition: Partition):
     assert partition.registration(newcomer).status is RegistrationStatus.WAITLISTED
 
 
-def test_full_workshop_blocks_the_conference_only_under_old_rules():
-    """Logs decided before rules version 4 must replay unchanged."""
-    spec = conference(ticket_types=(make_ticket_type("std"), make_ticket_type("both", "main", "rust")))
-    rules_3, rules_4 = partition_with_rules(3), partition_with_rules(VERSION_4)
-    for partition in (rules_3, rules_4):
-        event = partition.create(spec)
-        for ticket_type in ("both", "both", "std"):
-            partition.register(event, ticket_type)
-    [(old_event, new_event)] = zip(rules_3.state.events, rules_4.state.events, strict=True)
-    assert rules_3.statuses(old_event) == ["confirmed", "waitlisted", "waitlisted"]
-    assert rules_4.statuses(new_event) == ["confirmed", "waitlisted", "confirmed"]
-
-
-def test_first_command_after_an_upgrade_promotes_parties_blocked_by_old_rules():
-    partition = partition_with_rules(3)
-    event = partition.create(
-        conference(ticket_types=(make_ticket_type("std"), make_ticket_type("both", "main", "rust")))
-    )
+def test_full_workshop_does_not_block_the_conference(partition: Partition):
+    ticket_types = make_ticket_type("std"), make_ticket_type("both", "main", "rust")
+    event = partition.create(conference(ticket_types=ticket_types))
     for ticket_type in ("both", "both", "std"):
         partition.register(event, ticket_type)
-    partition.submit(commands.AdoptRules(VERSION_4), actor=Actor.SYSTEM)
+    assert partition.statuses(event) == ["confirmed", "waitlisted", "confirmed"]
+
+
+def test_first_command_promotes_a_stored_party_that_waits_for_no_reason():
+    """The recording has the orders of the test above, but its last order waits behind the second."""
+    partition = recorded_partition("blocked-waitlist")
+    (event,) = partition.state.events
+    assert partition.statuses(event) == ["confirmed", "waitlisted", "waitlisted"]
     partition.submit(commands.ContinuePromotions(), event, actor=Actor.SYSTEM)
     assert partition.statuses(event) == ["confirmed", "waitlisted", "confirmed"]
 
@@ -187,20 +176,14 @@ def test_addon_waitlist_position_dates_from_the_request(partition: Partition):
     assert addons(partition.registration(ben.id)) == {"rust": AddOnStatus.WAITING}
 
 
-@pytest.mark.parametrize(("rules", "later_facts"), [(12, [FactKind.ADDON_PROMOTED]), (13, [])])
-def test_an_addon_is_given_only_once_its_ticket_has_a_seat(rules, later_facts):
-    """From rules 13, one fact gives both, so that the buyer gets one amount to pay and one invoice."""
-    partition = partition_with_rules(rules)
+def test_an_addon_is_given_only_once_its_ticket_has_a_seat(partition: Partition):
+    """One fact gives both, so that the buyer gets one amount to pay and one invoice."""
     event = partition.create(conference(seats=1, places=2))
     first = partition.registered(event)
     waiting = with_workshop(partition, event)
     assert partition.state_of(event).pools["rust"].taken == 0
     cancelled = partition.submit(commands.Cancel(first), event)
-    assert fact_kinds(cancelled) == [
-        FactKind.REGISTRATION_CANCELLED,
-        FactKind.REGISTRATION_PROMOTED,
-        *later_facts,
-    ]
+    assert fact_kinds(cancelled) == [FactKind.REGISTRATION_CANCELLED, FactKind.REGISTRATION_PROMOTED]
     assert addons(partition.registration(waiting.id)) == {"rust": AddOnStatus.GIVEN}
 
 
@@ -355,7 +338,7 @@ def test_a_code_that_lowers_all_prices_unlocks_nothing(partition: Partition):
     assert moved.decision.refusal is Refusal.TICKET_TYPE_NOT_ON_SALE
 
 
-def test_legacy_codes_lock_the_whole_event_and_count_registrations(partition: Partition):
+def test_codes_that_are_not_by_ticket_type_lock_the_whole_event_and_count_registrations(partition: Partition):
     event = partition.create(replace(spec_with_speakers(), codes_by_ticket_type=False))
     assert partition.register(event, "std").decision.refusal is Refusal.ACCESS_CODE_REQUIRED
     party = partition.register(event, "speaker", "speaker", access_code="speakers")
@@ -667,7 +650,7 @@ def buy_ticket(partition: Partition, event: str) -> Registration:
 
 def test_priced_tickets_are_refused_after_the_bank_transfer_cutoff():
     """Bank transfer is the only method here. Free tickets and organizer registrations still work."""
-    partition = partition_with_rules()
+    partition = Partition()
     free = replace(make_ticket_type("free"), price_minor=0)
     spec = conference(payment=PaymentTerms(transfer=replace(TRANSFER, ends_days=5)))
     event = partition.create(replace(spec, ticket_types=(*spec.ticket_types, free)))

@@ -22,18 +22,15 @@ from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees, existed_at_change
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.rules_versions import Since
-from veltrix.domain.state import PartitionState
 from veltrix.domain.values import replace
 
 DAY_S = 24 * 3600
 times = st.integers(0, 2**48)
 
 
-@pytest.fixture(params=[Since.TIME_CORRECTION, limits.NEWEST_RULES], ids="rules-{}".format)
-def partition(request: pytest.FixtureRequest) -> Partition:
-    """A partition under the first rules that can correct its time, and under the current ones."""
-    return Partition(PartitionState(0, rules_version=request.param))
+@pytest.fixture
+def partition() -> Partition:
+    return Partition()
 
 
 def set_clocks_back(partition: Partition, *, by_s: float) -> None:
@@ -79,15 +76,6 @@ def test_small_difference_does_not_set_log_time_back():
     assert corrected_time(NOW_MS, *[NOW_MS - back_ms - 1] * 3) == NOW_MS - back_ms - 1
     assert corrected_time(NOW_MS, *[NOW_MS + 1] * 3) == NOW_MS + 1
     assert corrected_time(NOW_MS, append_ms=0, stamp_ms=None, ledger_ms=0) == NOW_MS
-
-
-def test_older_rules_refuse_a_time_correction_as_unknown():
-    partition = Partition(PartitionState(0, rules_version=Since.TIME_CORRECTION - 1))
-    partition.create(event_spec())
-    partition.advance_time(-DAY_S)
-    judgement = partition.submit(commands.CorrectTime(partition.now_ms), actor=Actor.SYSTEM)
-    assert judgement.decision.refusal is Refusal.UNKNOWN_VERSION
-    assert partition.state.log_time_ms == NOW_MS
 
 
 def test_duplicate_correction_does_not_set_log_time_back_again(partition: Partition):

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
+from tests.support.domain.partition import Partition, dummy_payload, event_spec, make_ticket_type
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import (
     Actor,
@@ -20,7 +20,6 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.events.event import PaymentTerms, Waitlist
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.statement import holder_statement, order_statement
@@ -32,14 +31,13 @@ TICKET_TYPES = (
     make_ticket_type("meal", "meals", price_minor=1_500, addon_to=()),
     replace(make_ticket_type("gift", price_minor=2_500, admits=0), pools=()),
 )
-EARLIER_RULES = 15
 
 
 class Order:
     """Ada's order. If the event `is_full`, the order is waitlisted."""
 
-    def __init__(self, *type_keys, rules=NEWEST_RULES, is_full=False, is_private=False, **options):
-        self.partition = partition_with_rules(rules)
+    def __init__(self, *type_keys, is_full=False, is_private=False, **options):
+        self.partition = Partition()
         room = SlotRow("room", 30, 1, 6, ("std", "table"), exclusive=True, min_people=2)
         spec = event_spec(
             6,
@@ -86,18 +84,17 @@ class Order:
 @pytest.mark.parametrize(
     "order",
     [
-        lambda rules: Order("table", "table", "table", rules=rules),
-        lambda rules: Order("std", "std", "std", rules=rules, is_private=True),
-        lambda rules: Order("std", "std", rules=rules, is_full=True),
+        lambda: Order("table", "table", "table"),
+        lambda: Order("std", "std", "std", is_private=True),
+        lambda: Order("std", "std", is_full=True),
     ],
     ids=["group", "private slot", "waitlist"],
 )
-@pytest.mark.parametrize(("rules", "holder"), [(NEWEST_RULES, "bob"), (EARLIER_RULES, "cy")])
-def test_the_giver_cannot_pass_a_ticket_on_again(order, rules, holder):
-    order = order(rules)
+def test_the_giver_cannot_pass_a_ticket_on_again(order):
+    order = order()
     assert order.pass_on(2).refusal is None
     order.pass_on(2, to="cy")
-    assert order.stored.items[1].person == holder
+    assert order.stored.items[1].person == "bob"
 
 
 def test_the_buyer_returns_a_table_with_its_transferred_seats_but_not_their_addons_alone():
@@ -117,13 +114,13 @@ def test_the_buyer_cannot_return_a_transferred_ticket_of_a_private_slot(type_key
     assert len(order.stored.tickets()) == 3
 
 
-@pytest.mark.parametrize(
-    ("rules", "refusal"), [(NEWEST_RULES, Refusal.ORGANIZER_MUST_CHANGE), (EARLIER_RULES, None)]
-)
-def test_a_cancellation_that_ends_no_ticket_is_refused(rules, refusal):
-    order = Order("std", rules=rules, is_full=True)
+def test_a_cancellation_that_ends_no_ticket_is_refused():
+    order = Order("std", is_full=True)
     order.pass_on(1)
-    assert (order.as_buyer(Cancel).refusal, order.stored.status) == (refusal, "waitlisted")
+    assert (order.as_buyer(Cancel).refusal, order.stored.status) == (
+        Refusal.ORGANIZER_MUST_CHANGE,
+        "waitlisted",
+    )
 
 
 def test_a_donor_keeps_the_order_and_all_tickets_move_together():
@@ -162,16 +159,15 @@ def test_a_donation_cannot_be_passed_on(type_keys, number):
 
 
 @pytest.mark.parametrize(
-    ("type_keys", "paid_minor", "rules", "prices"),
+    ("type_keys", "paid_minor", "prices"),
     [
-        (("std", "gift"), 5_500, NEWEST_RULES, {"std": 4_000, "meal": 1_500, "gift": 0}),
-        (("gift", "std"), 6_000, NEWEST_RULES, {"std": 4_000, "meal": 1_500, "gift": 500}),
-        (("gift", "std"), 5_000, NEWEST_RULES, {"std": 4_000, "meal": 1_000, "gift": 0}),
-        (("std", "gift"), 5_500, EARLIER_RULES, {"std": 4_000, "meal": 0, "gift": 1_500}),
+        (("std", "gift"), 5_500, {"std": 4_000, "meal": 1_500, "gift": 0}),
+        (("gift", "std"), 6_000, {"std": 4_000, "meal": 1_500, "gift": 500}),
+        (("gift", "std"), 5_000, {"std": 4_000, "meal": 1_000, "gift": 0}),
     ],
 )
-def test_waiving_the_rest_lowers_donations_first(type_keys, paid_minor, rules, prices):
-    order = Order(*type_keys, rules=rules, addons=((type_keys.index("std"), "meal"),))
+def test_waiving_the_rest_lowers_donations_first(type_keys, paid_minor, prices):
+    order = Order(*type_keys, addons=((type_keys.index("std"), "meal"),))
     order.pay(paid_minor)
     order.pay(0, accept_less=True)
     assert {item.ticket_type: item.price_minor for item in order.stored.items} == prices
@@ -192,9 +188,8 @@ def test_a_waiver_leaves_no_empty_donation_beside_a_ticket(type_keys, paid_minor
     assert (order.active_types(), order.stored.account.due_minor()) == (active_types, 0)
 
 
-@pytest.mark.parametrize(("rules", "payments"), [(NEWEST_RULES, ["card"]), (EARLIER_RULES, [])])
-def test_undoing_a_payment_keeps_a_previous_holders_disputed_payment(rules, payments):
-    order = Order("std", "std", rules=rules)
+def test_undoing_a_payment_keeps_a_previous_holders_disputed_payment():
+    order = Order("std", "std")
     order.pay(8_000, reference="card")
     bobs = order.partition.registration(order.pass_on(2).subject)
     for command in (
@@ -203,9 +198,8 @@ def test_undoing_a_payment_keeps_a_previous_holders_disputed_payment(rules, paym
         ReversePayment(bobs.id, "bob", 1_000, MoneySource.AT_DOOR),
     ):
         assert order.partition.submit(command, order.event).decision.refusal is None
-    assert [
-        payment.reference for payment in order.partition.registration(bobs.id).account.payments
-    ] == payments
+    payments = order.partition.registration(bobs.id).account.payments
+    assert [payment.reference for payment in payments] == ["card"]
 
 
 def test_an_undone_payment_stays_with_the_payer_when_a_ticket_is_passed_on_again():

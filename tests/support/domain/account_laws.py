@@ -1,8 +1,7 @@
 """Asserts the invariants of a registration's account, and that its accounting journal rows add up to it.
 
 An account holds charges (amounts owed) and funds (money received). A pot says what money is assigned to, such
-as a price or a fee. Older versions of the business rules store no account (`UNSET`), so the account is
-derived from the registration.
+as a price or a fee. If a stored registration has no account (`UNSET`), the account is derived.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ EXTERNAL_POTS = (Pot.OUTSIDE, Pot.TRANSIT)
 
 
 def check_account(event, registration):
-    """Assert the invariants that every account must satisfy under every version of the rules."""
+    """Assert the invariants that every account must satisfy."""
     account = account_of(event.spec, registration)
     assert sum(funds.amount_minor for funds in account.funds) == (
         registration.payment.paid_minor if registration.payment else 0
@@ -64,7 +63,7 @@ def check_account(event, registration):
 
 
 class JournalSums:
-    """Running totals of journal rows. Facts from older rules have no rows, so theirs are derived."""
+    """Running totals of journal rows. Facts without an account have no rows, so theirs are derived."""
 
     def __init__(self):
         self.sums = defaultdict(Counter)  # the totals of charges and funds, by registration id

@@ -10,6 +10,7 @@ deadline. `holder` is a counter that rises with each transfer, which invalidates
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections import Counter
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -150,21 +151,6 @@ class ModelEvent:
         """Return whether new orders must queue even if no waitlisted order fits the free seats."""
         return self.spec.waitlist is not None and self.spec.waitlist.mode is WaitlistMode.STRICT
 
-    def waiting_ahead_of(self, registration: ModelRegistration) -> list[ModelRegistration]:
-        """Return the earlier waitlisted registrations that need one of the same pools."""
-        pools = set(self.needs(registration))
-        return [
-            other
-            for other in self.waitlist()
-            if other.arrival < registration.arrival and pools & set(self.needs(other))
-        ]
-
-    def must_queue(self, needs: Counter[str]) -> bool:
-        """Return whether a new order must queue behind the waitlist."""
-        if self.has_strict_waitlist():
-            return any(self.needs(registration)[pool] for registration in self.waitlist() for pool in needs)
-        return any(self.has_room(self.needs(registration)) for registration in self.waitlist())
-
     def of_person(self, person: str) -> list[ModelRegistration]:
         """A person's active registrations."""
         return [
@@ -204,8 +190,8 @@ class Expected:
 FactsOrRefusals = list[ModelFact] | set[Refusal]
 
 
-class ReferenceModel:
-    """The reference model of a partition."""
+class ReferenceModel(ABC):
+    """The model of log time, retries and events. `TicketingReferenceModel` adds orders and the waitlist."""
 
     def __init__(self, promotions_max: int) -> None:
         self.promotions_max = promotions_max
@@ -262,50 +248,17 @@ class ReferenceModel:
                 registration.changed_ms = self.now
         return Expected(outcome, refusal, facts)
 
+    @abstractmethod
     def _next_to_promote(self, event: ModelEvent, offering: bool) -> ModelRegistration | None:
         """Return the next registration to promote from the waitlist, if any.
 
         `offering` means that seats may just have been freed, so even a strict waitlist skips orders that do
         not fit.
         """
-        if not allows_promotions(event) or self.now >= event.ends_ms():
-            return None
-        for registration in event.waitlist():
-            if event.has_room(event.needs(registration)) and (
-                offering or not event.has_strict_waitlist() or not event.waiting_ahead_of(registration)
-            ):
-                return registration
-        return None
 
+    @abstractmethod
     def _promote(self, event: ModelEvent | None, limit: int, *, offering: bool) -> list[ModelFact]:
-        facts: list[ModelFact] = []
-        while event is not None and len(facts) < limit:
-            promoted = self._next_to_promote(event, offering)
-            if promoted is None:
-                break
-            overtaken = event.waiting_ahead_of(promoted)
-            skipped: list[tuple[str, str, int, int]] = []
-            seen_needs: list[Counter[str]] = []
-            for registration in overtaken:
-                needs = event.needs(registration)
-                if needs in seen_needs:
-                    continue
-                seen_needs.append(needs)
-                short_pool = min(pool for pool, count in needs.items() if event.free(pool) < count)
-                skipped.append((registration.id, short_pool, needs[short_pool], event.free(short_pool)))
-            self._admit(event, promoted)
-            facts.append(
-                ModelFact(FactKind.REGISTRATION_PROMOTED, promoted.id, tuple(skipped[:SKIPPED_SHOWN]))
-            )
-        return facts
-
-    def _admit(self, event: ModelEvent, registration: ModelRegistration) -> None:
-        registration.version += 1
-        registration.status = Status.CONFIRMED
-        if event.spec.holds is not None:
-            registration.status = Status.HELD
-            registration.hold_number += 1
-            registration.deadline = min(self.now + event.spec.holds.ttl_s * 1000, event.ends_ms())
+        """Promote up to `limit` waiting orders and add-ons."""
 
     def _apply_command(
         self, event: ModelEvent | None, envelope: Envelope, offset: int, new_id: str
@@ -336,15 +289,8 @@ class ReferenceModel:
             commands.CancelEvent: self._cancel_event,
             commands.EndEvent: self._end,
             commands.Remind: self._remind,
-            commands.Register: self._register,
-            commands.ConfirmHold: self._confirm,
-            commands.ExtendHold: self._extend,
             commands.ReleaseHold: self._release,
             commands.ExpireHold: self._expire,
-            commands.CorrectHold: self._correct_hold,
-            commands.Cancel: self._cancel,
-            commands.Move: self._move,
-            commands.Transfer: self._transfer,
             commands.ChangeAnswers: self._change_answers,
             commands.RemoveAttendee: self._remove_attendee,
             commands.AttributeKey: self._attribute_key,
@@ -418,79 +364,7 @@ class ReferenceModel:
 
     # -- registering -----------------------------------------------------------------------------
 
-    def _register(
-        self, event: ModelEvent, envelope: Envelope, body: commands.Register, offset: int, new_id: str
-    ) -> FactsOrRefusals:
-        is_buyer = envelope.actor is Actor.REGISTRANT
-        spec = event.spec
-        refusals = ended_refusals(event)
-        if event.status in (EventStatus.DRAFT, EventStatus.CLOSED):
-            refusals.add(Refusal.NOT_OPEN)
-        if is_buyer:
-            refusals |= window_refusals(spec, self.now) | code_refusals(event, body)
-        refusals |= form_refusals(spec, body.form_version)
-        for key in body.ticket_types:
-            refusals |= ticket_type_refusals(spec, key, is_buyer, self.now)
-        if not 1 <= len(body.ticket_types) <= spec.tickets_per_registration:
-            refusals.add(Refusal.PARTY_TOO_LARGE)
-        refusals |= person_refusals(event, body.person, len(body.ticket_types))
-        if refusals:
-            return refusals
-        needs = event.pool_demand(list(body.ticket_types))
-        number = 1 + max(
-            (item.number for registration in event.registrations for item in registration.items), default=0
-        )
-        prices = {ticket_type.key: ticket_type.price_minor for ticket_type in spec.ticket_types}
-        items = [ModelItem(number + index, key, prices[key]) for index, key in enumerate(body.ticket_types)]
-        registration = ModelRegistration(
-            new_id, offset, Status.WAITLISTED, body.person, items, body.access_code, body.payload.key_id
-        )
-        if event.has_room(needs) and not event.must_queue(needs):
-            self._admit(event, registration)
-            event.registrations.append(registration)
-            held = registration.status is Status.HELD
-            return [
-                ModelFact(FactKind.REGISTRATION_HELD if held else FactKind.REGISTRATION_CONFIRMED, new_id)
-            ]
-        if spec.waitlist is None or any(event.capacity(pool) < count for pool, count in needs.items()):
-            return {Refusal.FULL}
-        if len(event.waitlist()) >= spec.waitlist.size:
-            return {Refusal.WAITLIST_FULL}
-        registration.version = 1
-        event.registrations.append(registration)
-        return [ModelFact(FactKind.REGISTRATION_WAITLISTED, new_id)]
-
     # -- what becomes of a registration ----------------------------------------------------------
-
-    def _confirm(
-        self, event: ModelEvent, envelope: Envelope, body: commands.ConfirmHold, *_: Any
-    ) -> FactsOrRefusals:
-        registration, refusals = find_for_change(event, envelope, body.registration)
-        if registration is None or refusals:
-            return refusals
-        if registration.status is Status.CONFIRMED and registration.hold_number:
-            return []
-        if registration.status is not Status.HELD:
-            return {Refusal.NOT_HELD}
-        holds = event.spec.holds
-        if envelope.actor is Actor.REGISTRANT and holds is not None and not holds.registrant_may_confirm:
-            return {Refusal.ORGANIZER_MUST_CONFIRM}
-        registration.status, registration.deadline = Status.CONFIRMED, None
-        registration.external_ref = body.external_ref or registration.external_ref
-        return record_change(registration, FactKind.REGISTRATION_CONFIRMED)
-
-    def _extend(
-        self, event: ModelEvent, envelope: Envelope, body: commands.ExtendHold, *_: Any
-    ) -> FactsOrRefusals:
-        registration, refusals = find_for_change(event, envelope, body.registration)
-        if registration is None or refusals:
-            return refusals
-        if registration.status is not Status.HELD:
-            return {Refusal.NOT_HELD}
-        assert registration.deadline is not None
-        registration.deadline = min(max(registration.deadline, self.now + body.ttl_s * 1000), event.ends_ms())
-        registration.hold_number += 1
-        return record_change(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
 
     def _release(
         self, event: ModelEvent, envelope: Envelope, body: commands.ReleaseHold, *_: Any
@@ -516,109 +390,6 @@ class ReferenceModel:
             return {Refusal.HOLD_NOT_DUE}
         registration.status, registration.deadline = Status.EXPIRED, None
         return record_change(registration, FactKind.REGISTRATION_EXPIRED)
-
-    def _correct_hold(
-        self, event: ModelEvent, _: Envelope, body: commands.CorrectHold, *__: Any
-    ) -> FactsOrRefusals:
-        """Recompute the deadline of a hold that was set while the clock ran ahead."""
-        registration = event.find(body.registration)
-        if (
-            registration is None
-            or registration.status is not Status.HELD
-            or registration.hold_number != body.hold_number
-        ):
-            return []
-        if registration.changed_ms <= self.now:
-            return []
-        assert registration.deadline is not None
-        duration_ms = registration.deadline - registration.changed_ms
-        if registration.deadline == event.ends_ms() and event.spec.holds is not None:
-            duration_ms = max(duration_ms, event.spec.holds.ttl_s * 1000)
-        corrected_deadline = min(registration.changed_ms - body.ahead_ms, self.now) + duration_ms
-        registration.deadline = min(max(corrected_deadline, self.now), event.ends_ms())
-        registration.hold_number += 1
-        return record_change(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
-
-    def _cancel(
-        self, event: ModelEvent, envelope: Envelope, body: commands.Cancel, *_: Any
-    ) -> FactsOrRefusals:
-        registration, refusals = find_for_change(event, envelope, body.registration)
-        if registration is None or refusals:
-            return refusals
-        if registration.status is Status.CANCELLED and body.ticket_number is None:
-            return []
-        cancelled = [
-            item for item in registration.active_items() if body.ticket_number in (None, item.number)
-        ]
-        if registration.status not in ACTIVE:
-            refusals.add(Refusal.NOT_ACTIVE)
-        if not cancelled:
-            refusals.add(Refusal.UNKNOWN_TICKET)
-        if envelope.actor is Actor.REGISTRANT and any(item.checked_in_ms is not None for item in cancelled):
-            refusals.add(Refusal.TICKET_CHECKED_IN)
-        if refusals:
-            return refusals
-        if len(cancelled) == len(registration.active_items()):
-            registration.status, registration.deadline = Status.CANCELLED, None
-            return record_change(registration, FactKind.REGISTRATION_CANCELLED)
-        cancelled[0].active = False
-        return record_change(registration, FactKind.REGISTRATION_TICKET_CANCELLED)
-
-    def _move(self, event: ModelEvent, envelope: Envelope, body: commands.Move, *_: Any) -> FactsOrRefusals:
-        registration, refusals = find_for_change(event, envelope, body.registration)
-        if registration is None or refusals:
-            return refusals
-        is_buyer = envelope.actor is Actor.REGISTRANT
-        item = next((item for item in registration.active_items() if item.number == body.ticket_number), None)
-        if registration.status not in ACTIVE:
-            refusals.add(Refusal.NOT_ACTIVE)
-        if item is None:
-            refusals.add(Refusal.UNKNOWN_TICKET)
-        elif is_buyer and item.checked_in_ms is not None:
-            refusals.add(Refusal.TICKET_CHECKED_IN)
-        refusals |= ticket_type_refusals(event.spec, body.ticket_type, is_buyer, self.now)
-        if refusals or item is None or item.ticket_type == body.ticket_type:
-            return refusals or []
-        if registration.status in SEATED:
-            extra = Counter(
-                dict.fromkeys(
-                    event.pool_demand([body.ticket_type]) - event.pool_demand([item.ticket_type]), 1
-                )
-            )
-            if not event.has_room(extra) or (extra and event.must_queue(extra)):
-                return {Refusal.FULL}
-        item.ticket_type = body.ticket_type
-        item.price = next(
-            ticket_type.price_minor
-            for ticket_type in event.spec.ticket_types
-            if ticket_type.key == body.ticket_type
-        )
-        return record_change(registration, FactKind.REGISTRATION_MOVED)
-
-    def _transfer(
-        self, event: ModelEvent, envelope: Envelope, body: commands.Transfer, *_: Any
-    ) -> FactsOrRefusals:
-        registration, refusals = find_for_change(event, envelope, body.registration)
-        if registration is None or refusals:
-            return refusals
-        items = [item for item in registration.active_items() if body.ticket_number in (None, item.number)]
-        if registration.status not in ACTIVE:
-            refusals.add(Refusal.NOT_ACTIVE)
-        if not items:
-            refusals.add(Refusal.UNKNOWN_TICKET)
-        if any(item.checked_in_ms is not None for item in items):
-            refusals.add(Refusal.TICKET_CHECKED_IN)
-        if body.ticket_number is None and body.person != registration.person:
-            refusals |= person_refusals(event, body.person, len(registration.active_items()))
-        if refusals:
-            return refusals
-        for item in registration.items if body.ticket_number is None else items:
-            item.holder += 1
-            item.key_id = None if body.ticket_number is None else body.payload.key_id
-        if body.ticket_number is None:
-            registration.person, registration.key_id = body.person, body.payload.key_id
-            registration.holder += 1
-        return record_change(registration, FactKind.REGISTRATION_TRANSFERRED)
 
     def _change_answers(
         self, event: ModelEvent, envelope: Envelope, body: commands.ChangeAnswers, *_: Any

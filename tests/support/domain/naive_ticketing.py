@@ -1,4 +1,4 @@
-"""Extends the reference model in `naive.py` to rules version 4: add-ons, access codes, guests and payments.
+"""Extends the reference model in `naive.py` with orders: add-ons, access codes, guests and payments.
 
 The model is a simple, slow reimplementation of the domain rules, with which tests compare the real ones. Each
 handler returns the facts of a command, or the set of reasons for refusing it. An item is a ticket or an
@@ -202,22 +202,14 @@ def member_refusals(
 
 
 class TicketingReferenceModel(ReferenceModel):
-    """The reference model of a partition (a shard of events) under rules version 4."""
-
-    sells_after_the_end = True
-    """Whether buyers can change their ticket type after the event, as before rules version 13."""
-    promotes_with_addons = False
-    """Whether a promoted registration gets its available add-ons at once, as since rules version 13."""
-    office_has_last_word = False
-    """Whether staff skip a paused waitlist, and waiting tickets get lowered prices, as since rules 16."""
+    """The reference model of a partition (a shard of events)."""
 
     def _apply_command(
         self, event: ModelEvent | None, envelope: Envelope, offset: int, new_id: str
     ) -> FactsOrRefusals:
         if event is not None:
             event.skips_queue = (
-                self.office_has_last_word
-                and envelope.actor is Actor.ORGANIZER
+                envelope.actor is Actor.ORGANIZER
                 and isinstance(envelope.body, commands.Register | commands.Move | commands.ChooseAddOn)
                 and event.status is EventStatus.CLOSED
                 and not allows_promotions(event)
@@ -226,6 +218,13 @@ class TicketingReferenceModel(ReferenceModel):
 
     def _handlers(self) -> dict[type[commands.Command], Any]:
         return super()._handlers() | {
+            commands.Register: self._register,
+            commands.ConfirmHold: self._confirm,
+            commands.ExtendHold: self._extend,
+            commands.CorrectHold: self._correct_hold,
+            commands.Cancel: self._cancel,
+            commands.Move: self._move,
+            commands.Transfer: self._transfer,
             commands.Approve: self._admit_waiting,
             commands.ChooseAddOn: self._choose_addon,
             commands.RecordPayment: self._pay,
@@ -261,8 +260,7 @@ class TicketingReferenceModel(ReferenceModel):
             registration = waiter.registration
             kind = FactKind.REGISTRATION_PROMOTED
             if waiter.addon is None:
-                if self.promotes_with_addons:
-                    self._give_free_addons(event, registration)
+                self._give_free_addons(event, registration)
                 self._lower_order_prices(event, registration)
                 self._admit(event, registration)
             else:
@@ -300,9 +298,8 @@ class TicketingReferenceModel(ReferenceModel):
                 self._lower_price(event, item)
 
     def _lower_price(self, event: ModelEvent, item: ModelItem) -> None:
-        if self.office_has_last_word:
-            code = codes_of(event).get(item.code or "")
-            item.price = min(item.price, self._price(event, item.ticket_type, code))
+        code = codes_of(event).get(item.code or "")
+        item.price = min(item.price, self._price(event, item.ticket_type, code))
 
     def _give_free_addons(self, event: ModelEvent, registration: ModelRegistration) -> None:
         registration.status = Status.CONFIRMED
@@ -611,7 +608,7 @@ class TicketingReferenceModel(ReferenceModel):
     ) -> set[Refusal]:
         is_buyer = envelope.actor is Actor.REGISTRANT
         refusals = ticket_type_refusals(event.spec, key, is_buyer, self.now)
-        if not refusals and is_buyer and not self.sells_after_the_end and self.now >= event.ends_ms():
+        if not refusals and is_buyer and self.now >= event.ends_ms():
             return {Refusal.TICKET_TYPE_NOT_ON_SALE}
         is_locked = event.spec.codes_by_ticket_type and any(
             key in other.ticket_types and other.locks for other in codes_of(event).values()

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from enum import Enum, auto
 from random import Random
 from typing import Any
 
@@ -22,7 +23,6 @@ from tests.support.domain.partition import (
     make_ticket_type,
     text,
 )
-from tests.support.rules_versions import APPROVAL, CHOSEN_PRICES, VERSION_4
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor, Command, Envelope
 from veltrix.domain.events.event import (
@@ -148,7 +148,7 @@ def any_payment(random: Random) -> dict[str, Any]:
 
 
 def with_ticketing(random: Random, spec: EventSpec) -> EventSpec:
-    """Add the features of rules version 4 to an event: add-ons, codes per ticket type, and payments."""
+    """Add add-ons, codes per ticket type, and payments to an event."""
     addons = [
         replace(make_ticket_type(key, price_minor=random.choice([0, 200, 300])), **options)
         for key, options in ADDONS.items()
@@ -166,14 +166,24 @@ def with_ticketing(random: Random, spec: EventSpec) -> EventSpec:
     )
 
 
-def any_spec(random: Random, slug: str, rules: int = 1) -> EventSpec:
-    """Return a random event for a rules version, with capacities so small that it soon sells out."""
+class Scope(Enum):
+    """The features that random events and commands use."""
+
+    PLAIN = auto()
+    """Tickets, holds, sale windows and codes for the whole event."""
+    TICKETING = auto()
+    """Also add-ons, guests, payments and codes per ticket type. The reference model covers these."""
+    ALL = auto()
+    """Also chosen prices and approval."""
+
+
+def any_spec(random: Random, slug: str, scope: Scope = Scope.ALL) -> EventSpec:
+    """Return a random event with capacities so small that it soon sells out."""
     spec = _any_plain_spec(random, slug)
-    if rules < VERSION_4:
+    if scope is Scope.PLAIN:
         return spec
     spec = with_ticketing(random, spec)
-    spec = spec if rules < CHOSEN_PRICES else with_chosen_price(random, spec)
-    return spec if rules < APPROVAL else with_approval(random, spec)
+    return with_approval(random, with_chosen_price(random, spec)) if scope is Scope.ALL else spec
 
 
 def with_approval(random: Random, spec: EventSpec) -> EventSpec:
@@ -285,7 +295,7 @@ WEIGHTS = {
 }
 
 
-WEIGHTS_SINCE_RULES_4 = {
+TICKETING_WEIGHTS = {
     "choose": 25,
     "pay": 14,
     "wait_days": 4,
@@ -296,19 +306,19 @@ WEIGHTS_SINCE_RULES_4 = {
 }
 
 
-def any_intent(random: Random, rules: int = 1) -> Intent:
+def any_intent(random: Random, scope: Scope = Scope.ALL) -> Intent:
     """Return an intent of a random kind, chosen by weight."""
-    weights = WEIGHTS if rules < VERSION_4 else WEIGHTS | WEIGHTS_SINCE_RULES_4
-    if rules >= APPROVAL:
+    weights = WEIGHTS if scope is Scope.PLAIN else WEIGHTS | TICKETING_WEIGHTS
+    if scope is Scope.ALL:
         weights = weights | {"judge": 14}
     [name] = random.choices(list(weights), list(weights.values()))
-    return random_intent_of_kind(name, random, rules)
+    return random_intent_of_kind(name, random, scope)
 
 
-def random_intent_of_kind(name: str, random: Random, rules: int = 1) -> Intent:
+def random_intent_of_kind(name: str, random: Random, scope: Scope = Scope.ALL) -> Intent:
     """Return an intent of the named kind with random arguments."""
     intent = _plain_intent(name, random)
-    if rules < VERSION_4:
+    if scope is Scope.PLAIN:
         return intent
     extra: dict[str, Any] = {}
     if intent.name == "register":
@@ -323,7 +333,7 @@ def random_intent_of_kind(name: str, random: Random, rules: int = 1) -> Intent:
         )
         extra["guests"] = tuple(random.choice([None, random.randrange(PERSON_COUNT)]) for _ in range(tickets))
         extra["payment"] = random.choice([*[UNSET] * 20, *PaymentMethod])
-        if rules >= CHOSEN_PRICES and random.random() < 0.3:
+        if scope is Scope.ALL and random.random() < 0.3:
             extra["prices"] = tuple(
                 random.choice([50, 700]) if key == "std" or random.random() < 0.1 else None
                 for key in intent.arguments["ticket_types"]

@@ -17,7 +17,6 @@ its outcome. `pytest --regenerate` rewrites the outcomes. The commands are:
   continue                        Promote more people from the waitlist.
   remind                          Send the event's reminder.
   wait 90                         Advance the clock by 90 seconds, or by days with `wait day=105`.
-  adopt 2                         Switch to version 2 of the business rules.
   again                           Repeat the last command. `body=other` simulates a changed request body.
 """
 
@@ -111,15 +110,13 @@ class TranscriptRunner:
 
     def _submit(self, verb: str, arguments: list[str], settings: dict[str, Any]) -> Judgement:
         name = arguments[0] if arguments else ""
-        is_system = verb in ("expire", "continue", "end", "remind", "adopt")
+        is_system = verb in ("expire", "continue", "end", "remind")
         actor = (
             Actor.SYSTEM if is_system else Actor(settings.get("by", "registrant" if name else "organizer"))
         )
         registration = (
             self.partition.registration(self.registrations[name]) if name in self.registrations else None
         )
-        if verb == "adopt":
-            return self.partition.submit(commands.AdoptRules(int(name)), actor=actor)
         body = self._build_command(verb, name, registration, settings)
         holder = None
         if (
@@ -200,8 +197,6 @@ class TranscriptRunner:
         if fact.kind is FactKind.EVENT_REMINDED and fact.event_after is not None:
             ahead_ms = fact.event_after.spec.starts_ms() - self.partition.now_ms
             line += f", {ahead_ms / 3_600_000:.10g} hours before it begins"
-        if fact.rules_version is not None:
-            line += f" {fact.rules_version}"
         if fact.previous is not None:
             line += f"; from {fact.previous.person} to {fact.person}"
         elif fact.person is not None:

@@ -54,15 +54,13 @@ def random_log(random: Random, length: int) -> list[LogRecord]:
     values: list[tuple[bytes | Envelope, int]] = [*partition.log]
     generator = CommandGenerator(partition, [])
     for slug in ("first", "second"):
-        created = partition.judge(
-            partition.envelope(CreateEvent(any_spec(random, slug, partition.state.rules_version), "key_hash"))
-        )
+        created = partition.judge(partition.envelope(CreateEvent(any_spec(random, slug), "key_hash")))
         generator.events.append(created.decision.event)
         values.append(partition.log[-1])
         partition.judge(partition.envelope(OpenEvent(), created.decision.event))
         values.append(partition.log[-1])
     for _ in range(length):
-        envelope = generator.envelope(any_intent(random, partition.state.rules_version))
+        envelope = generator.envelope(any_intent(random))
         if envelope is not None:
             partition.judge(envelope)
             values.append(partition.log[-1])

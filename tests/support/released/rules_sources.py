@@ -150,10 +150,10 @@ def random_walk(rules_version: int, seed: int) -> Log:
     """Return random commands for two small events, as the domain's state machine draws them."""
     random = Random(f"{rules_version}/{seed}")
     partition = partition_with_rules(rules_version)
-    events = [partition.create(any_spec(random, slug, rules_version)) for slug in ("first", "second")]
+    events = [partition.create(any_spec(random, slug)) for slug in ("first", "second")]
     generator = CommandGenerator(partition, events)
     for _ in range(WALK_STEPS):
-        envelope = generator.envelope(any_intent(random, rules_version))
+        envelope = generator.envelope(any_intent(random))
         if envelope is not None:
             partition.judge(envelope)
     return _log_of(f"random walk, seed {seed}", partition)

@@ -424,7 +424,7 @@ class Transfer(Struct, frozen=True):
     corrects: bool | UnsetType = UNSET
     """Whether this only corrects the same person's e-mail address."""
     friends: tuple[int, ...] | UnsetType = UNSET
-    """The numbers of unclaimed tickets whose links stay valid. Only stored commands have them."""
+    """Numbers of unclaimed tickets, which only stored commands have. No rule reads them."""
     follows: bool | UnsetType = UNSET
     """Whether the correction applies in any status and ignores the per-person limit."""
     order: str | UnsetType = UNSET

@@ -26,8 +26,8 @@ from veltrix.domain.orders.registration import (
 class RecordPayment(Struct, frozen=True):
     """Record a received payment.
 
-    Only stored commands have a negative amount, `refund_failed`, `mistaken`, `told` or `of_giver`.
-    `history/payment_commands.py` translates such commands.
+    A negative amount, `refund_failed`, `mistaken`, `told` and `of_giver` describe a refund, a reversal or
+    another payer. `history/payment_commands.py` translates such a command to the one that is decided.
     """
 
     registration: str

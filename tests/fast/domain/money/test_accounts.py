@@ -4,8 +4,8 @@ Each order has an account that assigns every cent to a pot: price, fee, owed as 
 organizer has yet to choose between fee and refund) and so on. The journal records the movements between pots,
 and `JournalSums` checks that they add up.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts. Some sequences start under
-the old version 10 of the business rules and upgrade halfway.
+Commands go to an in-memory `Partition`, which returns a decision and its facts. Some sequences continue
+a recorded one, whose orders have no accounts.
 """
 
 from collections import Counter
@@ -13,18 +13,17 @@ from random import Random
 
 import pytest
 from msgspec import UNSET
-from veltrix.domain.rules.bridge.commands import for_old_rules
 
 from tests.support.domain.account_laws import JournalSums
 from tests.support.domain.conference import TRANSFER
-from tests.support.domain.partition import dummy_payload, partition_with_rules
+from tests.support.domain.partition import Partition, dummy_payload
+from tests.support.domain.recorded import recorded_partition, recorded_values
 from tests.support.domain.refunds import REFUND_STEPS, paid_conference
 from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource, Pot, RefundStatus
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms
 from veltrix.domain.history.accounts import account_of
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.orders import order_of, payment_id
 from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.domain.statement import statement_of
@@ -35,10 +34,17 @@ TICKETS, ADDONS = ("std", "student"), ("rust", "dinner")
 class RandomWalk:
     """Random payments, changes and refunds at two occurrences. `cash` is the organizer's net income."""
 
-    def __init__(self, seed, rules):
+    def __init__(self, seed, recording=None):
         self.random = Random(seed)
-        self.partition = partition_with_rules(rules)
         self.journal = JournalSums()
+        self.registration_ids = []
+        self.payers = {}
+        self.payments_without_payer = set()  # a recorded transfer of a ticket does not store who paid
+        if recording:
+            self.partition = recorded_partition(recording, self.add_recorded_fact)
+            self.events, self.cash = list(self.partition.state.events), recorded_values(recording)["cash"]
+            return
+        self.partition, self.cash = Partition(), 0
         terms = PaymentTerms(at_door=True, transfer=TRANSFER, online=OnlinePayment())
         steps = self.random.choice([REFUND_STEPS, ()])
         # The capacities are so large that neither tickets nor add-ons sell out.
@@ -50,18 +56,9 @@ class RandomWalk:
         ]
         # Start 33 days before the event, shortly before the full refund period ends at 30 days.
         self.partition.now_ms = self.partition.event(self.events[0]).spec.starts_ms() - 33 * 86_400_000
-        self.registration_ids = []
-        self.cash = 0
-        self.payers = {}
-        self.legacy_payments = set()  # rules version 10 did not record a transferred ticket's payer
-
-    @property
-    def uses_newest_rules(self):
-        return self.partition.state.rules_version == NEWEST_RULES
 
     def send(self, registration, command, actor=Actor.ORGANIZER):
-        """Submit a command in the format of the active rules version, and return whether it was accepted."""
-        command = command if self.uses_newest_rules else for_old_rules(command)
+        """Submit a command, and return whether it was accepted."""
         holder = registration.holder if actor is Actor.REGISTRANT else None
         judgement = self.partition.submit(command, registration.event, actor=actor, holder=holder)
         self.record_facts(judgement)
@@ -69,16 +66,23 @@ class RandomWalk:
 
     def record_facts(self, judgement):
         for fact in judgement.facts:
-            if fact.registration is not None and fact.registration.items:
-                self.journal.add(self.partition.event(fact.event), fact)
-                if not self.uses_newest_rules:
-                    self.legacy_payments.update(
-                        payment.id for payment in self.journal.accounts[fact.registration.id].payments
-                    )
-                if fact.registration.id not in self.registration_ids:
-                    self.registration_ids.append(fact.registration.id)
-                for entry in (entry for entry in fact.entries if entry.payment not in self.legacy_payments):
-                    assert self.payers.setdefault(entry.payment, entry.payer) == entry.payer, "payer changed"
+            if fact.registration is not None:
+                self.add_fact(self.partition.event(fact.event), fact)
+
+    def add_fact(self, event, fact):
+        if not fact.registration.items:
+            return
+        self.journal.add(event, fact)
+        if fact.registration.id not in self.registration_ids:
+            self.registration_ids.append(fact.registration.id)
+        for entry in fact.entries:
+            if entry.payment not in self.payments_without_payer:
+                assert self.payers.setdefault(entry.payment, entry.payer) == entry.payer, "payer changed"
+
+    def add_recorded_fact(self, event, fact):
+        self.add_fact(event, fact)
+        if account := self.journal.accounts.get(fact.registration.id):
+            self.payments_without_payer.update(payment.id for payment in account.payments)
 
     def step(self):
         self.partition.advance_time(self.random.choice([0, 1, 20_000]))
@@ -91,7 +95,7 @@ class RandomWalk:
             return
         registration = self.partition.registration(self.random.choice(self.registration_ids[-4:]))
         actions = [self.pay, self.pay, self.change, self.change, self.change, self.refund, self.send_refund]
-        self.random.choice([*actions, self.rebook] if self.uses_newest_rules else actions)(registration)
+        self.random.choice([*actions, self.rebook])(registration)
 
     def sums(self, registration):
         return statement_of(
@@ -131,9 +135,7 @@ class RandomWalk:
         )
         before = self.totals()
         self.send(registration, command, random.choice([Actor.ORGANIZER, Actor.REGISTRANT]))
-        assert command is not transfer or not self.uses_newest_rules or self.totals() == before, (
-            "a transfer changes no sum"
-        )
+        assert command is not transfer or self.totals() == before, "a transfer changes no sum"
 
     def totals(self):
         """Return the total price and fees, and each payer's undecided and owed amounts."""
@@ -235,27 +237,21 @@ class RandomWalk:
         assert not any(self.journal.transit.values()), "nothing stays in transit"
 
 
-def run_walk(seed, pinned_steps, steps=150):
-    """Run a random walk whose first `pinned_steps` steps use rules version 10."""
-    walk = RandomWalk(seed, rules=10)
-    for number in range(steps):
-        if number == pinned_steps:
-            walk.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("is_recorded", [False, True])
+def test_money_is_neither_lost_nor_counted_twice(seed, is_recorded):
+    """The rows of each registration add up to its account, and all accounts to what was paid and refunded."""
+    walk = RandomWalk(seed * 100, f"walks/{seed:02}" if is_recorded else None)
+    walk.check()
+    for _ in range(75 if is_recorded else 150):
         walk.step()
         walk.check()
-
-
-@pytest.mark.parametrize("seed", range(12))
-@pytest.mark.parametrize("pinned_steps", [0, 75])
-def test_money_is_neither_lost_nor_counted_twice(seed, pinned_steps):
-    """The rows of each registration add up to its account, and all accounts to what was paid and refunded."""
-    run_walk(seed * 100 + pinned_steps, pinned_steps)
 
 
 @pytest.mark.parametrize("seed", range(6))
 def test_payment_marked_as_test_is_removed_from_all_journal_accounts(seed):
     """Online payments are marked at random times, before or after transfers, rebookings and refunds."""
-    walk = RandomWalk(seed, NEWEST_RULES)
+    walk = RandomWalk(seed)
     marked = set()
     for _ in range(150):
         walk.step()

@@ -10,10 +10,10 @@ from hypothesis import strategies as st
 
 from tests.support.domain.account_laws import check_account
 from tests.support.domain.partition import (
+    Partition,
     dummy_payload,
     event_spec,
     make_ticket_type,
-    partition_with_rules,
     text,
 )
 from tests.support.domain.refunds import statement
@@ -70,7 +70,7 @@ def run_steps(tickets, steps, job_after):
     The order is paid in full before each step, unless a day was just cancelled. Pending refund jobs run after
     the steps whose indexes are in `job_after`, and after the last step.
     """
-    partition = partition_with_rules()
+    partition = Partition()
     pending_refund_days = []
     event = partition.create(SPEC)
     order = partition.registration(partition.registered(event, *tickets))
@@ -131,7 +131,7 @@ def test_timing_of_the_refund_job_changes_no_amount(tickets, steps, job_after):
 
 def test_command_before_the_job_applies_pending_day_refunds_first():
     """Each day has its own fact, even if the command is refused, and the job finds nothing left to do."""
-    partition = partition_with_rules()
+    partition = Partition()
     event = partition.create(SPEC)
     order, other = (partition.registered(event, "full", "full") for _ in range(2))
     for day in "day-4", "day-2":
@@ -165,7 +165,7 @@ def test_changing_the_ticket_type_deducts_a_refunded_day_exactly_once():
 @example(first="free", second="full", adds=True)
 def test_later_ticket_change_does_not_affect_the_cancelled_day_fan_out(first, second, adds):
     """The fan-out, which notifies all attendees, may read the order only after the change."""
-    partition = partition_with_rules()
+    partition = Partition()
     event = partition.create(SPEC)
     order = partition.registration(partition.registered(event, first))
     partition.advance_time(1)
@@ -180,7 +180,7 @@ def test_later_ticket_change_does_not_affect_the_cancelled_day_fan_out(first, se
 @example("full", ["day-4"])
 def test_an_application_costs_the_same_if_it_was_declined_meanwhile(ticket, days):
     """The job skips a declined application, so its approval takes the days off."""
-    partition = partition_with_rules()
+    partition = Partition()
     event = partition.create(replace(SPEC, needs_approval=True))
     waiting, declined = (partition.registration(partition.registered(event, ticket)) for _ in range(2))
     assert partition.submit(Decline(declined.id, declined.person), event).decision.refusal is None
@@ -196,7 +196,7 @@ def test_an_application_costs_the_same_if_it_was_declined_meanwhile(ticket, days
 
 def test_a_declined_application_for_a_cancelled_day_is_not_approved():
     """The applicant would otherwise be charged for a day that does not take place."""
-    partition = partition_with_rules()
+    partition = Partition()
     tickets = (
         *SPEC.ticket_types,
         replace(make_ticket_type("second", price_minor=3_000), valid_days=("day-2",)),

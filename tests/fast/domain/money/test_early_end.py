@@ -5,7 +5,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from tests.support.domain.account_laws import check_account
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
+from tests.support.domain.partition import Partition, dummy_payload, event_spec, make_ticket_type
 from veltrix.domain.commands import (
     Actor,
     CancelDay,
@@ -18,7 +18,6 @@ from veltrix.domain.commands import (
     RefundDay,
 )
 from veltrix.domain.events.event import Day, PaymentTerms, RefundStep
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.early_end import end_early
 from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
 from veltrix.domain.orders.registration import Arranged, Arrangement, InvoiceWish
@@ -36,8 +35,8 @@ SPEC = event_spec(
 
 
 class Course:
-    def __init__(self, *tickets, paid_minor=0, rules=NEWEST_RULES, cancelled=(), **options):
-        self.partition = partition_with_rules(rules)
+    def __init__(self, *tickets, paid_minor=0, cancelled=(), **options):
+        self.partition = Partition()
         self.event = self.partition.create(SPEC)
         for command in cancelled:
             assert self.partition.submit(command, self.event).decision.refusal is None
@@ -217,11 +216,8 @@ def test_a_ticket_keeps_its_first_day_and_the_days_that_it_used():
     assert course.end("day-4") is None
 
 
-def test_neither_the_buyer_nor_earlier_rules_end_a_ticket():
+def test_the_buyer_cannot_end_a_ticket():
     assert Course().end("day-3", actor=Actor.REGISTRANT, holder=1) is Refusal.ORGANIZER_MUST_CHANGE
-    pinned = Course(rules=15)
-    assert pinned.end("day-3") is not None
-    assert pinned.sums()[0] == 10_000
 
 
 def test_the_share_of_a_ticket_paid_elsewhere_is_left_to_the_organizer():
@@ -232,10 +228,9 @@ def test_the_share_of_a_ticket_paid_elsewhere_is_left_to_the_organizer():
     assert elsewhere_refund_minor(course.partition.event(course.event), order) == 6_000
 
 
-@pytest.mark.parametrize(("rules", "refusal"), [(15, Refusal.INVALID_CHANGE), (NEWEST_RULES, None)])
-def test_a_past_day_can_be_made_up(rules, refusal):
-    course = Course(rules=rules)
+def test_a_past_day_can_be_made_up():
+    course = Course()
     course.partition.now_ms = SPEC.day("day-2").planned_end_ms(SPEC.time_zone)
     move = MoveDay("day-2", "2027-05-08T10:00", "2027-05-08T18:00")
     assert course.refusal(move) is Refusal.INVALID_CHANGE
-    assert course.refusal(replace(move, unattended_before_seq=course.partition.state.next_seq)) is refusal
+    assert course.refusal(replace(move, unattended_before_seq=course.partition.state.next_seq)) is None

@@ -6,8 +6,7 @@ An invoice is corrected by a credit note followed by a new invoice.
 Commands go to an in-memory `Partition`, which returns a decision and its facts. Amounts (`_minor`) are in
 cents. Tax rates (`_bp`) are in hundredths of a percent. A hold reserves an unpaid order's seats until a
 deadline. After a ticket transfer, the buyer and the new holder each have their own order within the
-registration. A rules version is a numbered revision of the business rules; old versions stay in use for
-replay and upgrades.
+registration.
 """
 
 from __future__ import annotations
@@ -27,17 +26,15 @@ from tests.support.domain.partition import (
     dummy_payload,
     event_spec,
     make_ticket_type,
-    partition_with_rules,
     text,
 )
 from tests.support.domain.random_commands import CommandGenerator, any_intent, any_spec
-from tests.support.rules_versions import VERSION_7, VERSION_8, VERSION_9
+from tests.support.domain.recorded import recorded_orders
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms, PoolSpec, TaxPart, Waitlist
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.invoicing import (
     invoice_payload,
@@ -87,8 +84,7 @@ invoice_line_lists = st.lists(
 
 @pytest.fixture
 def partition() -> Partition:
-    """An empty partition under the newest rules."""
-    return partition_with_rules()
+    return Partition()
 
 
 @pytest.fixture
@@ -217,12 +213,8 @@ def test_remainder_is_labelled_kept_only_after_the_organizer_decides(partition, 
     assert title_of(lines[0], None, "en").endswith("amount kept)" if decides else "not refunded so far)")
 
 
-@pytest.mark.parametrize(
-    ("version", "kept_worth_minor"), [(VERSION_8, 8_000), (VERSION_9, 0), (NEWEST_RULES, 0)]
-)
-def test_cancelled_ticket_has_no_benefit_value_since_rules_9(version: int, kept_worth_minor: int):
+def test_cancelled_ticket_has_no_benefit_value(partition: Partition):
     """`worth_minor` is the value that a donation receipt says the donor received."""
-    partition = partition_with_rules(version)
     gala = make_ticket_type("std", price_minor=25_000, worth_minor=8_000)
     event = partition.create(event_spec(ticket_types=(gala,), payment=PaymentTerms(transfer=TRANSFER)))
     registration = partition.registration(partition.registered(event, "std", "std"))
@@ -231,23 +223,22 @@ def test_cancelled_ticket_has_no_benefit_value_since_rules_9(version: int, kept_
     partition.submit(commands.Cancel(registration.id, registration.items[0].number), event)
     record_payment(partition, registration, -12_500)
     lines = current_invoice(partition.registration(registration.id)).lines
-    assert [line.worth_minor for line in lines] == [kept_worth_minor, 8_000]
+    assert [line.worth_minor for line in lines] == [0, 8_000]
 
 
-@pytest.mark.parametrize(("version", "last_minor"), [(VERSION_8, 44_700), (NEWEST_RULES, 14_900)])
-def test_the_thousandth_ticket_is_charged_once(version: int, last_minor: int):
-    """Rules 8 mistook ticket 1000 for one of another occurrence. A change under newer rules fixes that."""
-    partition = partition_with_rules(version)
-    spec = event_spec(
-        ticket_types=(make_ticket_type("std", price_minor=14_900),), payment=PaymentTerms(at_door=True)
-    )
-    event = partition.create(spec)
+def test_the_thousandth_ticket_is_charged_once(partition: Partition, event: str):
     partition.state_of(event).next_ticket_number = 1_000
     registration = partition.registration(partition.registered(event, "std"))
     issue_invoice(partition, registration)
-    record_payment(partition, registration, 100)
-    assert documents(partition, registration)[-1][1] == last_minor
-    partition.submit(commands.AdoptRules(NEWEST_RULES), "")
+    for _ in range(2):
+        record_payment(partition, registration, 100)
+        assert documents(partition, registration)[-1][1] == 14_900
+
+
+def test_invoice_that_repeats_the_thousandth_ticket_is_corrected_by_the_next_change():
+    """The recorded invoice took ticket 1000, at €149, for a ticket of another occurrence."""
+    partition, (registration,) = recorded_orders("thousandth-ticket")
+    assert documents(partition, registration)[-1][1] == 44_700
     record_payment(partition, registration, 100)
     assert documents(partition, registration)[-1][1] == 14_900
 
@@ -406,25 +397,11 @@ def test_each_order_of_a_registration_has_its_own_documents(partition: Partition
     assert [entry.number for entry in after.invoices] == [1, 2, 3, 4]
 
 
-def transfer_under_rules_10(partition: Partition, event: str) -> tuple[Registration, Registration]:
-    """Transfer one of two paid and invoiced tickets, and return both registrations."""
-    partition.state.rules_version = 10
-    registration = partition.registration(partition.registered(event, "std", "vip"))
-    record_payment(partition, registration, 44_900)
-    issue_invoice(partition, registration)
-    ticket = registration.items[1].number
-    submit_as_buyer(
-        partition, registration, commands.Transfer(registration.id, "colleague", ENCRYPTED_PAYLOAD, ticket)
-    )
-    partition.submit(commands.AdoptRules(NEWEST_RULES), "")
-    return registration, partition.registration(received_id(registration.id, ticket))
-
-
 @pytest.mark.parametrize("step", [1, -1])
-def test_parts_of_an_invoice_split_by_old_rules_are_credited_separately(
-    partition: Partition, event: str, step
-):
-    buyer, colleague = transfer_under_rules_10(partition, event)
+def test_parts_of_a_split_invoice_are_credited_separately(step):
+    """Of two paid and invoiced tickets (€149 and €300), the second was transferred with its invoice line."""
+    partition, (buyer, colleague) = recorded_orders("split-invoice")
+    event = buyer.event
     partition.submit(commands.CancelEvent(), event)
     for registration, paid_minor in [(buyer, 14_900), (colleague, 30_000)][::step]:
         record_payment(partition, registration, -paid_minor)
@@ -471,16 +448,15 @@ def test_corrections_stop_at_the_document_limit(
 @pytest.mark.parametrize("seed", range(25))
 def test_random_commands_keep_documents_immutable_gapless_and_balanced(seed: int):
     random = Random(seed)
-    partition = partition_with_rules()
-    generator = None
-    events = [partition.create(any_spec(random, slug, NEWEST_RULES)) for slug in ("first", "second")]
+    partition = Partition()
+    events = [partition.create(any_spec(random, slug)) for slug in ("first", "second")]
     generator = CommandGenerator(partition, events)
-    # Make ticket numbers cross 1000, which rules version 8 mishandled.
+    # Make ticket numbers cross 1000, the `SHORT_INVOICE_DATE_OFFSET`.
     partition.state_of(events[1]).next_ticket_number = 990
     written: dict[str, tuple[Invoice, ...]] = {}
     numbers: dict[str, list[int]] = {event: [] for event in events}
     for _ in range(150):
-        envelope = generator.envelope(any_intent(random, NEWEST_RULES))
+        envelope = generator.envelope(any_intent(random))
         if random.random() < 0.2:
             candidates = [
                 candidate
@@ -657,25 +633,19 @@ def test_cancellation_drops_an_unpaid_addon_from_the_invoice_but_keeps_the_paid_
 
 @pytest.mark.parametrize("method", [PaymentMethod.TRANSFER, PaymentMethod.AT_DOOR])
 def test_part_payment_for_a_cancelled_event_stays_invoiced_until_refunded(method: PaymentMethod):
-    """Before rules version 8, the whole invoice was cancelled."""
-    for version, after_cancelling in ((VERSION_7, []), (VERSION_8, [10_000]), (NEWEST_RULES, [10_000])):
-        partition = partition_with_rules(version)
-        event = partition.create(
-            event_spec(
-                ticket_types=(make_ticket_type("std", price_minor=14_900, tax_bp=1_900),),
-                payment=PaymentTerms(at_door=True, transfer=TRANSFER),
-            )
+    partition = Partition()
+    event = partition.create(
+        event_spec(
+            ticket_types=(make_ticket_type("std", price_minor=14_900, tax_bp=1_900),),
+            payment=PaymentTerms(at_door=True, transfer=TRANSFER),
         )
-        registration = partition.registration(partition.registered(event, "std", "std", payment=method))
-        issue_invoice(partition, registration)
-        record_payment(partition, registration, 10_000)
-        partition.submit(commands.CancelEvent(), event)
-        issue_invoice(partition, registration)
-        assert [total for _, total in documents(partition, registration)] == [
-            29_800,
-            -29_800,
-            *after_cancelling,
-        ]
+    )
+    registration = partition.registration(partition.registered(event, "std", "std", payment=method))
+    issue_invoice(partition, registration)
+    record_payment(partition, registration, 10_000)
+    partition.submit(commands.CancelEvent(), event)
+    issue_invoice(partition, registration)
+    assert [total for _, total in documents(partition, registration)] == [29_800, -29_800, 10_000]
     record_payment(partition, registration, -4_000)
     assert sum(total for _, total in documents(partition, registration)) == 6_000
     partition.submit(commands.ReturnMoney(registration.id, keep=True), event)

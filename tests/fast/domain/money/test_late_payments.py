@@ -11,7 +11,7 @@ from msgspec import UNSET
 
 from tests.support.domain.account_laws import check_account
 from tests.support.domain.conference import TRANSFER, registration_after
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
+from tests.support.domain.partition import Partition, dummy_payload, event_spec, make_ticket_type
 from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import Actor
@@ -30,7 +30,7 @@ class Purchase:
     """Ada's unpaid registration for the first of two occurrences."""
 
     def __init__(self, *ticket_types, invoice=False, method=PaymentMethod.TRANSFER):
-        self.partition = partition_with_rules()
+        self.partition = Partition()
         self.ticket_types = ticket_types
         terms = {
             "ticket_types": (

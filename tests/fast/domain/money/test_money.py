@@ -25,16 +25,15 @@ from tests.support.domain.conference import (
     with_workshop,
 )
 from tests.support.domain.online_payments import open_payment, record_provider_payment
-from tests.support.domain.partition import Partition, dummy_payload, fact_kinds, partition_with_rules
+from tests.support.domain.partition import Partition, dummy_payload, fact_kinds
+from tests.support.domain.recorded import recorded_orders
 from tests.support.domain.refunds import held_money
-from tests.support.rules_versions import MONEY_SOURCES
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import LATE_PAYMENT, NEARLY_PAID, PAID_AFTER_TRANSFER, PAYMENT_QUESTION, FactKind
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
 from veltrix.domain.orders.registration import (
@@ -55,8 +54,7 @@ CONFIRMED, HELD, EXPIRED = (
 
 @pytest.fixture
 def partition() -> Partition:
-    """An empty partition under the current rules."""
-    return partition_with_rules()
+    return Partition()
 
 
 @pytest.fixture
@@ -115,13 +113,9 @@ def test_payments_keep_their_source_through_refunds(partition: Partition, event:
     ]
 
 
-def test_payment_from_before_rules_6_counts_as_manual_and_is_refunded_last():
-    """Payments have had a source only since version 6 of the business rules (`MONEY_SOURCES`)."""
-    partition = partition_with_rules(MONEY_SOURCES - 1)
-    event = partition.create(conference(payment=PaymentTerms(transfer=TRANSFER)))
-    held = registration_after(partition.register(event, "std"))
-    record_payment(partition, held, 10_000, source=UNSET)
-    partition.submit(commands.AdoptRules(NEWEST_RULES), "", actor=Actor.SYSTEM)
+def test_payment_without_a_source_counts_as_manual_and_is_refunded_last():
+    """The recorded order costs €300, of which €100 are paid."""
+    partition, (held,) = recorded_orders("payment-without-source")
     assert registration_after(record_payment(partition, held, 20_000, reference="bank 2")).status is CONFIRMED
     assert held_money(partition, held) == [
         (MoneySource.BY_HAND, 10_000, ""),
@@ -308,14 +302,9 @@ def test_buyer_cannot_cancel_a_transferred_ticket_of_a_waitlisted_party(partitio
 
 
 @pytest.mark.parametrize("addon_ticket", [0, 1], ids=["of the buyer", "of a recipient"])
-@pytest.mark.parametrize(
-    ("rules", "last_status", "addon_status"),
-    [(13, HELD, AddOnStatus.GIVEN), (14, CONFIRMED, AddOnStatus.HELD)],
-)
 def test_checkout_pays_transferred_tickets_before_an_addon_that_was_promoted_meanwhile(
-    addon_ticket, rules, last_status, addon_status
+    partition: Partition, addon_ticket
 ):
-    partition = partition_with_rules(rules)
     event = partition.create(conference(payment=PaymentTerms(online=OnlinePayment())))
     rival = with_workshop(partition, event)
     buyer = registration_after(
@@ -328,5 +317,5 @@ def test_checkout_pays_transferred_tickets_before_an_addon_that_was_promoted_mea
     record_provider_payment(partition, buyer, 90_000)
 
     paid = [partition.registration(holder.id) for holder in holders]
-    assert [holder.status for holder in paid] == [CONFIRMED, CONFIRMED, last_status]
-    assert addons(paid[addon_ticket]) == {"rust": addon_status}
+    assert [holder.status for holder in paid] == [CONFIRMED, CONFIRMED, CONFIRMED]
+    assert addons(paid[addon_ticket]) == {"rust": AddOnStatus.HELD}

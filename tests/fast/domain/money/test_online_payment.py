@@ -19,7 +19,7 @@ from tests.support.domain.online_payments import (
     open_payment,
     record_provider_payment,
 )
-from tests.support.domain.partition import Partition, fact_kinds, partition_with_rules
+from tests.support.domain.partition import Partition, fact_kinds
 from tests.support.domain.refunds import held_money
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
@@ -36,8 +36,7 @@ MINUTE_S = 60
 
 @pytest.fixture
 def partition():
-    """An empty partition under the current rules."""
-    return partition_with_rules()
+    return Partition()
 
 
 @pytest.fixture

@@ -12,7 +12,8 @@ import pytest
 from msgspec import UNSET
 
 from tests.support.domain.conference import registration_after, submit_as_buyer
-from tests.support.domain.partition import partition_with_rules
+from tests.support.domain.partition import Partition
+from tests.support.domain.recorded import recorded_orders
 from tests.support.domain.refunds import (
     DAY_S,
     FIRST_PAYMENT_ID,
@@ -30,18 +31,16 @@ from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import FullRefund
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.limits import NEWEST_RULES
-from veltrix.domain.money.orders import order_of
+from veltrix.domain.money.orders import order_of, order_of_holder
 from veltrix.domain.orders.registration import MoneySource
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.statement import holder_statement, order_statement
 from veltrix.domain.values import replace
 
 
-@pytest.fixture(params=[10, NEWEST_RULES])
-def partition(request):
-    """An empty partition under the legacy version 10 of the business rules, or under the newest."""
-    return partition_with_rules(request.param)
+@pytest.fixture
+def partition():
+    return Partition()
 
 
 def test_ticket_transferred_after_rescheduling_keeps_the_full_refund(partition):
@@ -163,11 +162,15 @@ def test_addon_is_refunded_to_the_new_holder_who_bought_it(partition):
 
 
 @pytest.mark.parametrize("order", [(0, 1), (1, 0)])
-def test_each_payer_gets_the_promised_part_of_what_they_paid(partition, order):
-    event = paid_conference(partition)
-    registration = buy_addon(partition, buy_and_transfer(partition, event))
-    set_days_before_event(partition, event, 8)
-    registration = cancel_as_holder(partition, registration)
+@pytest.mark.parametrize("has_account", [True, False])
+def test_each_payer_gets_the_promised_part_of_what_they_paid(partition, has_account, order):
+    if has_account:
+        event = paid_conference(partition)
+        registration = buy_addon(partition, buy_and_transfer(partition, event))
+        set_days_before_event(partition, event, 8)
+        registration = cancel_as_holder(partition, registration)
+    else:
+        partition, (registration,) = recorded_orders("payers/half-promised")
     owed = [15_000, 2_000]
     for index in order:
         assert automatic_refunds(partition, registration) == owed
@@ -266,8 +269,7 @@ def test_provider_refund_is_refused_for_a_payment_that_moved_with_a_ticket(parti
     assert partition.submit(body, event, actor=Actor.SYSTEM).decision.refusal is Refusal.PAYMENT_REFUSED
 
 
-def test_debt_for_an_upgrade_does_not_move_with_another_paid_ticket():
-    partition = partition_with_rules()
+def test_debt_for_an_upgrade_does_not_move_with_another_paid_ticket(partition):
     registration = buy_online(partition, paid_conference(partition), "student", "student")
     first, second = (ticket.number for ticket in registration.items)
     partition.submit(commands.Move(registration.id, first, "std"), registration.event)
@@ -279,8 +281,7 @@ def test_debt_for_an_upgrade_does_not_move_with_another_paid_ticket():
     assert [statement(partition, side).due_minor for side in (registration, received)] == [20_000, 0]
 
 
-def test_refund_owed_to_the_buyer_does_not_pay_for_the_new_holders_addon():
-    partition = partition_with_rules()
+def test_refund_owed_to_the_buyer_does_not_pay_for_the_new_holders_addon(partition):
     event = paid_conference(partition)
     registration = cancel_as_holder(partition, buy_online(partition, event, "std", "std"), 1)
     received = registration_after(
@@ -300,9 +301,8 @@ def test_refund_owed_to_the_buyer_does_not_pay_for_the_new_holders_addon():
 
 @pytest.mark.parametrize("ticket_number", [None, 1])
 @pytest.mark.parametrize("invoiced", [UNSET, True])
-def test_an_unpaid_ticket_stays_on_an_order_only_with_an_invoice(ticket_number, invoiced):
+def test_an_unpaid_ticket_stays_on_an_order_only_with_an_invoice(partition, ticket_number, invoiced):
     """A part payment keeps its payer either way."""
-    partition = partition_with_rules()
     event = paid_conference(partition)
     registration = record_online_payment(
         partition, registration_after(partition.register(event, "std")), 10_000
@@ -318,3 +318,52 @@ def test_an_unpaid_ticket_stays_on_an_order_only_with_an_invoice(ticket_number, 
     ]
     assert [payment.payer for payment in received.account.payments] == [order_of(registration)]
     assert order_of(received) != order_of(registration)
+
+
+# -- orders without an account -------------------------------------------------------------------
+# The recordings hold the final states of the stories above. Their accounts are derived.
+
+
+@pytest.mark.parametrize(
+    ("recording", "field", "expected"),
+    [
+        ("paid-after-transfer", "by_previous_holder", [True]),
+        ("paid-after-correction", "by_previous_holder", [False]),
+        ("addon-paid-by-hand", "owed_minor", [0, 4_000]),
+        ("addon-paid-by-transfer", "owed_minor", [0, 4_000]),
+        ("refunded-by-hand", "held_minor", [30_000, 4_000]),
+    ],
+)
+def test_statement_of_an_order_without_an_account_tells_the_payers_apart(recording, field, expected):
+    partition, (registration,) = recorded_orders(f"payers/{recording}")
+    assert [getattr(line, field) for line in statement(partition, registration).payments] == expected
+
+
+def test_corrected_order_without_an_account_keeps_its_id():
+    _, (registration,) = recorded_orders("payers/paid-after-correction")
+    assert order_of(registration) == order_of_holder(registration, holder=1)
+
+
+@pytest.mark.parametrize(
+    ("recording", "refunds"),
+    [
+        ("holders-addon-returned", [0, 4_000]),
+        ("buyers-addon-returned", [5_000, 0]),
+        ("buyer-refunded", [0, 2_000]),
+        ("holder-refunded", [15_000, 0]),
+        ("upgrade-undone", [0, 20_000]),
+        ("addon-paid-by-hand", [0, 0]),
+        ("addon-paid-by-transfer", [0, 0]),
+    ],
+)
+def test_order_without_an_account_is_refunded_to_whoever_paid(recording, refunds):
+    partition, (registration,) = recorded_orders(f"payers/{recording}")
+    assert automatic_refunds(partition, registration) == refunds
+
+
+@pytest.mark.parametrize(
+    ("recording", "held_minor"), [("transferred-twice", 30_000), ("transferred-with-addon", 35_000)]
+)
+def test_transferred_ticket_without_an_account_holds_its_own_payment(recording, held_minor):
+    partition, (_, received) = recorded_orders(f"payers/{recording}")
+    assert held_money(partition, received) == [(MoneySource.PROVIDER, held_minor, FIRST_PAYMENT_ID)]

@@ -13,10 +13,10 @@ import pytest
 
 from tests.support.domain.partition import (
     NOW_MS,
+    Partition,
     dummy_payload,
     event_spec,
     make_ticket_type,
-    partition_with_rules,
 )
 from veltrix.domain.codes import times_used
 from veltrix.domain.commands import Actor, ChosenAddOn, OpenEvent, Register
@@ -90,7 +90,7 @@ def test_only_the_first_successor_of_a_ticket_type_is_its_price_step():
 
 def test_sold_out_price_step_refuses_instead_of_waitlisting():
     """The slower of two buyers is refused, so that the page can ask again."""
-    partition = partition_with_rules()
+    partition = Partition()
     event = partition.create(replace(EVENT_WITH_PRICE_STEPS, waitlist=Waitlist(5)))
     decisions = [place_order(partition, event, [TicketChoice("early")], 1500).decision for _ in range(2)]
     assert [decision.refusal for decision in decisions] == [None, Refusal.PRICE_REFUSED]
@@ -122,7 +122,7 @@ def random_spec(rng):
 @pytest.mark.parametrize("seed", range(60))
 def test_order_is_charged_as_quoted_and_refused_if_a_cent_less_was_shown(seed):
     rng = random.Random(seed)
-    partition = partition_with_rules()
+    partition = Partition()
     spec = random_spec(rng)
     event, (code,) = partition.create(spec), spec.access_codes
     for _ in range(8):

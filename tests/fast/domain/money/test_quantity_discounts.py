@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
+from tests.support.domain.partition import Partition, dummy_payload, event_spec, make_ticket_type
 from veltrix.domain.commands import Actor, AddTicket, Cancel, Move, RecordPayment, Transfer
 from veltrix.domain.events.event import AccessCode, Discount, DiscountKind, PaymentTerms, RefundStep
 from veltrix.domain.events.terms import QuantityDiscount
@@ -38,7 +38,7 @@ class Order:
             access_codes=(AccessCode("code", discount=effect, locks=False),) if code else (),
             codes_by_ticket_type=True,
         )
-        self.partition = partition_with_rules()
+        self.partition = Partition()
         self.event = self.partition.create(self.spec)
         self.id = self.partition.registered(self.event, *tickets, access_code="code" if code else None)
         if amount := sum(self.prices) * paid // 100:

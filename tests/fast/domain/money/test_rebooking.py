@@ -13,13 +13,13 @@ from msgspec import UNSET
 
 from tests.support.domain.account_laws import JournalSums
 from tests.support.domain.conference import registration_after, submit_as_buyer
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
+from tests.support.domain.partition import Partition, dummy_payload, event_spec, make_ticket_type
+from tests.support.domain.recorded import recorded_orders, recorded_partition
 from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import judge
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms, RefundStep
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.notices import addressees
@@ -42,16 +42,19 @@ EVENING = event_spec(
 
 
 class RebookingScenario:
-    """Two occurrences, and a registration for two tickets at the first."""
+    """Two occurrences, and a registration for two tickets at the first. A `recording` begins with these."""
 
-    def __init__(self, rules=NEWEST_RULES, **terms):
-        self.rules = rules
-        self.partition = partition_with_rules(rules)
-        self.first, self.second = (
-            self.partition.create(replace(EVENING, slug=slug, **terms)) for slug in "ab"
-        )
-        self.old = self.partition.registered(self.first, "std", "std", person="ada")
-        self.new = ""
+    def __init__(self, recording=None, **terms):
+        self.recording, self.new = recording, ""
+        if recording:
+            self.partition, (old,) = recorded_orders(recording)
+            (self.first, self.second), self.old = self.partition.state.events, old.id
+        else:
+            self.partition = Partition()
+            self.first, self.second = (
+                self.partition.create(replace(EVENING, slug=slug, **terms)) for slug in "ab"
+            )
+            self.old = self.partition.registered(self.first, "std", "std", person="ada")
 
     def get(self, registration):
         return self.partition.registration(registration)
@@ -104,9 +107,9 @@ class RebookingScenario:
         judgement = self.submit(
             commands.JoinOccurrence(new.id, new.person, self.ticket_numbers(new.id), handover, confirm)
         )
-        replayed = partition_with_rules(self.rules)
         sums = JournalSums()
-        for offset, (envelope, at_ms) in enumerate(self.partition.log):
+        replayed = recorded_partition(self.recording, sums.add) if self.recording else Partition()
+        for offset, (envelope, at_ms) in enumerate(self.partition.log, replayed.state.next_offset):
             for fact in judge(replayed.state, envelope, offset, at_ms).facts:
                 if fact.registration is not None:
                     sums.add(replayed.event(fact.event), fact)
@@ -122,15 +125,25 @@ class RebookingScenario:
         return statement_of(self.partition.event(stored.event), stored)
 
 
-@pytest.mark.parametrize("rules", [10, NEWEST_RULES])
-@pytest.mark.parametrize(
-    ("steps", "expected"), [((RefundStep(hours=24, percent=50),), (2_000, 2_000, 0)), ((), (0, 0, 4_000))]
-)
-def test_fees_refunds_and_undecided_money_stay_on_the_old_registration(rules, steps, expected):
-    scenario = RebookingScenario(rules, refund_steps=steps)
+def paid_with_a_returned_ticket(*refund_steps):
+    scenario = RebookingScenario(refund_steps=refund_steps)
     scenario.pay(8_000)
     scenario.cancel_ticket(scenario.old, 2)
-    scenario.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+    return scenario
+
+
+@pytest.mark.parametrize(
+    ("begin", "expected"),
+    [
+        (lambda: paid_with_a_returned_ticket(RefundStep(hours=24, percent=50)), (2_000, 2_000, 0)),
+        (lambda: RebookingScenario("returned-with-fee"), (2_000, 2_000, 0)),
+        (paid_with_a_returned_ticket, (0, 0, 4_000)),
+        (lambda: RebookingScenario("returned-without-terms"), (0, 0, 4_000)),
+    ],
+)
+def test_fees_refunds_and_undecided_money_stay_on_the_old_registration(begin, expected):
+    """The recordings hold the same orders without an account."""
+    scenario = begin()
     scenario.leave()
     scenario.join()
     old, new = scenario.statement(scenario.old), scenario.statement(scenario.new)
@@ -193,7 +206,7 @@ def test_each_ticket_and_addon_keeps_its_payer():
 
 
 def test_nothing_stays_charged_once_all_undecided_money_is_reversed():
-    """Payments are reversed by the rebooking job of release 0.7.0, and by organizers after a mistake."""
+    """Payments are reversed by stored rebooking jobs, and by organizers after a mistake."""
     scenario = RebookingScenario()
     scenario.pay(8_000)
     submit_as_buyer(scenario.partition, scenario.get(scenario.old), commands.Cancel(scenario.old))

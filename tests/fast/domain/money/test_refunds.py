@@ -8,15 +8,14 @@ then 50% until 7 days before. Money that is neither owed nor kept as a fee is "u
 `std` (€300) and `student` (€100), and the add-ons `rust` (a workshop, €50) and `dinner` (€40). Amounts
 (`_minor`) are in cents.
 
-Commands go to an in-memory `Partition`, which returns a decision and its facts. A rules version is a numbered
-revision of the business rules; old versions stay in use for replay and upgrades.
+Commands go to an in-memory `Partition`, which returns a decision and its facts.
 """
 
 import pytest
 from msgspec import UNSET
 
 from tests.support.domain.conference import TRANSFER, conference, registration_after, submit_as_buyer
-from tests.support.domain.partition import Partition, make_ticket_type, partition_with_rules
+from tests.support.domain.partition import Partition, make_ticket_type
 from tests.support.domain.refunds import (
     DAY_S,
     FIRST_PAYMENT_ID,
@@ -45,8 +44,7 @@ from veltrix.domain.values import replace
 
 @pytest.fixture
 def partition():
-    """An empty partition under the current rules."""
-    return partition_with_rules()
+    return Partition()
 
 
 @pytest.mark.parametrize(("days", "expected_minor"), [(31, 30_000), (30, 15_000), (8, 15_000), (7, 0)])
@@ -275,7 +273,7 @@ def test_cancelling_the_event_waives_an_unpaid_fee(partition: Partition):
 
 def test_full_refund_after_rescheduling_cannot_be_kept():
     """A ticket that was cancelled before the rescheduling has no such claim."""
-    partition = partition_with_rules()
+    partition = Partition()
     event = paid_conference(partition, refund_steps=())
     registration, cancelled_earlier = buy_online(partition, event), buy_online(partition, event)
     partition.submit(commands.Cancel(cancelled_earlier.id), event)
@@ -301,17 +299,6 @@ def test_percentage_refund_adds_to_an_earlier_overpayment(partition: Partition):
     assert statement_of(event, if_decided(event, after, percent=15)).owed_minor == 5_500
 
 
-@pytest.mark.parametrize(("days", "owed_minor"), [(40, 20_000), (8, 5_000), (2, 0)])
-def test_rules_11_owe_the_promised_remainder_after_a_partial_refund(days, owed_minor):
-    partition = partition_with_rules(11)
-    event = paid_conference(partition)
-    registration = buy_online(partition, event)
-    set_days_before_event(partition, event, days)
-    partition.submit(commands.CancelEvent(), event)
-    after = record_online_payment(partition, registration, -10_000)
-    assert after.payment.paid_minor - after.total_minor() == owed_minor
-
-
 def buy_then_cancel_event(partition, days):
     """Buy a ticket, cancel the event `days` before its start and return the registration."""
     event = paid_conference(partition)
@@ -324,7 +311,7 @@ def buy_then_cancel_event(partition, days):
 @pytest.mark.parametrize(("days", "fee_minor"), [(40, 0), (8, 0), (2, 20_000)])
 def test_partial_refund_for_a_cancelled_event_leaves_nothing_else_owed(days, fee_minor):
     """The remainder is not a fee while the terms promise more, so a later bulk refund includes it."""
-    partition = partition_with_rules()
+    partition = Partition()
     after = record_online_payment(partition, buy_then_cancel_event(partition, days), -10_000)
     balance = statement(partition, after)
     assert balance.owed_minor == 0
@@ -339,7 +326,7 @@ def test_partial_refund_for_a_cancelled_event_leaves_nothing_else_owed(days, fee
 )
 def test_a_percentage_for_a_cancelled_event_is_refunded_as_previewed(days, fees_minor):
     """The remainder becomes a fee once the promised amount is reached."""
-    partition = partition_with_rules()
+    partition = Partition()
     registration = buy_then_cancel_event(partition, days)
     owed_minor = 0
     event = partition.event(registration.event)
@@ -355,20 +342,18 @@ def test_a_percentage_for_a_cancelled_event_is_refunded_as_previewed(days, fees_
 
 
 @pytest.mark.parametrize(
-    ("rules", "days", "refunded_minor", "fee_minor"),
+    ("days", "refunded_minor", "fee_minor"),
     [
-        (12, 2, 500, 39_500),
-        (12, 2, 10_000, 0),  # exactly one ticket
-        (12, 8, 5_000, 0),  # half of the order is promised
-        (12, 8, 20_000, 20_000),
-        (11, 2, 500, 9_500),
+        (2, 500, 39_500),
+        (2, 10_000, 0),  # exactly one ticket
+        (8, 5_000, 0),  # half of the order is promised
+        (8, 20_000, 20_000),
     ],
 )
-def test_fee_for_a_cancelled_event_is_decided_per_order_since_rules_12(
-    rules, days, refunded_minor, fee_minor
+def test_fee_for_a_cancelled_event_is_decided_per_order(
+    partition: Partition, days, refunded_minor, fee_minor
 ):
-    """Money that is not a fee can still be refunded. Rules 11 decide per ticket."""
-    partition = partition_with_rules(rules)
+    """Money that is not a fee can still be refunded."""
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "student")
     set_days_before_event(partition, event, days)
@@ -379,16 +364,8 @@ def test_fee_for_a_cancelled_event_is_decided_per_order_since_rules_12(
     assert statement(partition, after).owed_minor == 40_000 - refunded_minor - fee_minor
 
 
-def test_rules_11_ignore_the_percentage_for_a_cancelled_event():
-    """Logs written under rules 11 must replay unchanged."""
-    partition = partition_with_rules(11)
-    registration = buy_then_cancel_event(partition, 2)
-    partition.submit(commands.ReturnMoney(registration.id, percent=25), registration.event)
-    assert statement(partition, registration).owed_minor == 30_000
-
-
 def test_partial_refund_for_a_cancelled_event_keeps_the_ticket_price():
-    partition = partition_with_rules()
+    partition = Partition()
     event = paid_conference(partition)
     registration = buy_online(partition, event)
     set_days_before_event(partition, event, 2)
@@ -398,7 +375,7 @@ def test_partial_refund_for_a_cancelled_event_keeps_the_ticket_price():
 
 
 def test_reversing_and_re_recording_a_payment_preserves_the_fee():
-    partition = partition_with_rules()
+    partition = Partition()
     event = paid_conference(partition)
     registration = registration_after(partition.register(event, "std"))
     body = commands.RecordPayment(
@@ -418,7 +395,7 @@ def test_reversing_and_re_recording_a_payment_preserves_the_fee():
 def test_organizer_cancellation_refunds_the_promised_part_and_leaves_the_rest_undecided(
     days, expected_minor, left_minor
 ):
-    partition = partition_with_rules()
+    partition = Partition()
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
     set_days_before_event(partition, event, days)
@@ -436,7 +413,7 @@ def test_promised_refund_is_fixed_on_the_day_of_cancellation():
     """Half of the ticket cancelled eight days before is kept, and all of the one cancelled two days
     before.
     """
-    partition = partition_with_rules()
+    partition = Partition()
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
     for days, ticket in zip((8, 2), registration.items, strict=True):
@@ -454,7 +431,7 @@ def test_promised_refund_is_fixed_on_the_day_of_cancellation():
 @pytest.mark.parametrize("percent", [UNSET, 20])
 def test_buyer_is_notified_of_an_owed_refund_unless_it_is_automatic(source, percent):
     """An automatic online refund has its own mail when it is sent."""
-    partition = partition_with_rules()
+    partition = Partition()
     event = paid_conference(partition, payment=PaymentTerms(transfer=TRANSFER))
     registration = registration_after(partition.register(event, "std"))
     partition.submit(
@@ -587,30 +564,25 @@ def test_failed_refund_is_reduced_by_a_new_addon_and_not_retried(partition: Part
     assert (line.failed_minor, line.automatic_minor) == (26_000, 0)
 
 
-@pytest.mark.parametrize(("rules", "owed_minor"), [(13, 1300), (14, 800)])
-def test_percentage_of_the_price_spares_donations_since_rules_14(rules, owed_minor):
-    partition = partition_with_rules(rules)
+def test_percentage_of_the_price_spares_donations(partition: Partition):
     gift = replace(make_ticket_type("gift", price_minor=2500), admits=0, pools=())
     event = paid_conference(partition, ticket_types=(make_ticket_type("std", price_minor=4000), gift))
     order = buy_online(partition, event, "std", "gift")
-    assert granted_refund_minor(partition.event(event), order, 20, rules) == owed_minor
+    assert granted_refund_minor(partition.event(event), order, 20) == 800
     partition.submit(commands.ReturnMoney(order.id, percent=20), event)
-    assert statement(partition, order).owed_minor == owed_minor
+    assert statement(partition, order).owed_minor == 800
 
 
 @pytest.mark.parametrize(
-    ("type_keys", "paid_minor", "rules", "retained"),
+    ("type_keys", "paid_minor", "retained"),
     [
-        (("gift", "std"), 3000, 16, {"gift": 1000, "std": 1000}),
-        (("std", "gift"), 4000, 16, {"std": 2000, "gift": 0}),
-        (("gift", "std"), 3000, 15, {"gift": 1000, "std": 2000}),
-        (("std", "gift"), 4000, 15, {"std": 2000, "gift": 1000}),
+        (("gift", "std"), 3000, {"gift": 1000, "std": 1000}),
+        (("std", "gift"), 4000, {"std": 2000, "gift": 0}),
     ],
 )
-def test_tickets_and_donations_retain_only_their_own_money_since_rules_16(
-    type_keys, paid_minor, rules, retained
+def test_tickets_and_donations_retain_only_their_own_money(
+    partition: Partition, type_keys, paid_minor, retained
 ):
-    partition = partition_with_rules(rules)
     gift = replace(make_ticket_type("gift", price_minor=2000), admits=0, pools=())
     ticket_types = (make_ticket_type("std", price_minor=4000), gift)
     event = paid_conference(partition, ticket_types=ticket_types, payment=PaymentTerms(at_door=True))
@@ -621,13 +593,11 @@ def test_tickets_and_donations_retain_only_their_own_money_since_rules_16(
     assert {item.ticket_type: item.kept_minor for item in cancelled.items} == retained
 
 
-@pytest.mark.parametrize(("rules", "owed_minor"), [(13, 30_000), (14, 15_000)])
-def test_later_date_restores_no_refund_since_rules_14(rules, owed_minor):
-    partition = partition_with_rules(rules)
+def test_later_date_restores_no_refund(partition: Partition):
     event = partition.event(paid_conference(partition))
     order = buy_online(partition, event.id)
     set_days_before_event(partition, event.id, 8)
     later = replace(event.spec, starts_local="2040-01-01T10:00", ends_local="2040-01-01T12:00")
     assert partition.submit(commands.ChangeEvent(later, event.version), event.id).facts
     submit_as_buyer(partition, order, commands.Cancel(order.id))
-    assert statement(partition, order).owed_minor == owed_minor
+    assert statement(partition, order).owed_minor == 15_000

@@ -13,7 +13,7 @@ from collections import Counter
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
+from tests.support.domain.partition import Partition, dummy_payload, event_spec, make_ticket_type
 from veltrix.domain import commands, limits
 from veltrix.domain.events.event import (
     BankTransfer,
@@ -88,7 +88,7 @@ def apply_random_change(rng, partition, event, origin):
 @pytest.mark.parametrize("seed", range(20))
 def test_no_origin_exceeds_its_allowance_and_nobody_below_it_is_refused(seed):
     rng = random.Random(seed)
-    partition = partition_with_rules()
+    partition = Partition()
     refusals = 0
     event = partition.create(SPEC)
     for _ in range(200):
@@ -147,7 +147,7 @@ def test_no_origin_exceeds_its_allowance_and_nobody_below_it_is_refused(seed):
 )
 def test_a_network_gets_one_full_order_or_its_share_of_a_small_event(capacity, orders, results):
     """`orders` lists ticket counts from one network. An order may have up to ten tickets."""
-    partition = partition_with_rules()
+    partition = Partition()
     actual = []
     event = partition.create(replace(SPEC, pools=(PoolSpec("main", capacity),), tickets_per_registration=10))
     for number, ticket_count in enumerate(orders):
@@ -166,7 +166,7 @@ def test_a_network_gets_one_full_order_or_its_share_of_a_small_event(capacity, o
 
 def test_provisional_order_promoted_from_the_waitlist_is_held_for_a_day():
     """The buyer is no longer at the checkout. Choosing to pay at the door does not confirm the order."""
-    partition = partition_with_rules()
+    partition = Partition()
     event = partition.create(replace(SPEC, pools=(PoolSpec("main", capacity=4),)))
     first, _, second = (
         partition.registered(

@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
+from tests.support.domain.partition import Partition, dummy_payload, event_spec, make_ticket_type
 from tests.support.draws import PartitionDraw
 from veltrix.domain import commands
 from veltrix.domain.events.event import BankTransfer, PaymentTerms, Waitlist
@@ -40,7 +40,7 @@ class Sale:
     """An open event with a seating plan, and shortcuts for commands about it."""
 
     def __init__(self, spec=SPEC):
-        self.partition = partition_with_rules()
+        self.partition = Partition()
         self.event = self.partition.create(spec)
 
     def submit(self, command, **options):
@@ -199,9 +199,4 @@ def test_a_pool_with_tickets_cannot_become_numbered():
 )
 def test_pools_must_agree_with_the_plan(changes, code):
     """Otherwise a ticket could be sold without a seat."""
-    assert (
-        code
-        in partition_with_rules()
-        .submit(commands.CreateEvent(replace(SPEC, **changes), "key"))
-        .decision.detail
-    )
+    assert code in Partition().submit(commands.CreateEvent(replace(SPEC, **changes), "key")).decision.detail

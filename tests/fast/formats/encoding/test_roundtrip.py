@@ -23,8 +23,6 @@ from veltrix.domain.commands import KINDS, CreateEvent, Envelope, OpenEvent
 from veltrix.domain.events.event import EventSpec, Text
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id
-from veltrix.domain.limits import NEWEST_RULES
-from veltrix.domain.state import PartitionState
 from veltrix.formats.encoding.wire import (
     NUMBER_MAX,
     decode_command,
@@ -127,14 +125,12 @@ def test_commands_and_facts_of_a_random_scenario_round_trip(random: Random):
     """The facts come from the real rules: `Partition.judge` decides a command in memory and returns its
     facts.
     """
-    partition = Partition(PartitionState(0, rules_version=NEWEST_RULES))
-    created = partition.judge(
-        partition.envelope(CreateEvent(any_spec(random, "conf", NEWEST_RULES), "key_hash"))
-    )
+    partition = Partition()
+    created = partition.judge(partition.envelope(CreateEvent(any_spec(random, "conf"), "key_hash")))
     generator = CommandGenerator(partition, [created.decision.event])
     judgements = [created, partition.submit(OpenEvent(), created.decision.event)]
     for _ in range(20):
-        envelope = generator.envelope(any_intent(random, NEWEST_RULES))
+        envelope = generator.envelope(any_intent(random))
         if envelope is not None:
             judgements.append(partition.judge(envelope))
     for envelope, _ in partition.log:

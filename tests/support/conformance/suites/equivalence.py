@@ -42,14 +42,12 @@ def random_partition(random: Random, length: int) -> Partition:
     partition = started_partition()
     generator = CommandGenerator(partition, [])
     for slug in ("first", "second"):
-        judgement = partition.judge(
-            partition.envelope(CreateEvent(any_spec(random, slug, partition.state.rules_version), "key_hash"))
-        )
+        judgement = partition.judge(partition.envelope(CreateEvent(any_spec(random, slug), "key_hash")))
         assert judgement.decision.refusal is None, judgement.decision.detail
         generator.events.append(judgement.decision.event)
         partition.judge(partition.envelope(OpenEvent(), judgement.decision.event))
     for _ in range(length):
-        envelope = generator.envelope(any_intent(random, partition.state.rules_version))
+        envelope = generator.envelope(any_intent(random))
         if envelope is not None:
             partition.judge(envelope)
     return partition
