@@ -24,23 +24,6 @@ from veltrix.domain.events.event import SETTINGS, EventSpec
 from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
 from veltrix.domain.values import fields_of
 
-
-class Since:
-    TRANSFER_SPLITS_ORDER: Final = 4  # a transferred ticket becomes a separate registration
-    WAITLIST_BY_POOL: Final = 4  # people wait only for the pools that lack seats
-    TRANSFER_SPLITS_HOLD: Final = 6  # a ticket that awaits payment is split off by a transfer too
-    JOURNAL: Final = 11  # the accounting journal
-    RESTORE_PRECAUTIONS: Final = 11  # a restore begins new ranges of invoice and ticket numbers
-    RECORD_WEBHOOKS: Final = 11
-    GUEST_LIST_IMPORTS: Final = 12  # imports map statuses and deduct partial payments
-    TASK_WEBHOOKS: Final = 12
-    TABLES: Final = 13  # seating plans can have tables
-    NOTE_CHANGES: Final = 14
-    STORED_VAT: Final = 15  # no process loses an event's VAT history
-    IMPORTS_WITHOUT_EMAIL: Final = 16
-    CONSENT_WORDINGS: Final = 16  # every process asks each wording of a question in a booking
-
-
 NEW_COMMANDS: Final[dict[type[Command], int]] = {}
 """The first version of each command that the base version lacks."""
 
@@ -58,15 +41,6 @@ class Fix(Enum):
 
     Each member is a pair of `since` and `summary`, the label under which `veltrix doctor` lists the change.
     """
-
-    RESCHEDULING = 13, "rescheduling, cancelling after the end, and events that span their slots"
-    BOOKING_BY_TRANSFER = 13, "one bank transfer for several dates"
-    POSTPONEMENT = 14, "postponing without a date, and moving an unattended event for 90 days"
-    INVOICES_NAME_SLOTS = 14, "invoices that name each workshop and its day"
-    UNKNOWN_TIMES = 15, "postponed events whose old date counts for nothing, and courses that pause"
-    SERVICE_FROM_JOINING = 15, "invoices whose period begins when a waiting buyer joins a course"
-    VAT_KEEPS_SPLIT = 15, "VAT corrections that keep the split of earlier sales"
-    DEADLINES_FROM_ENTRY = 16, "refund deadlines that count from each ticket's entry slot"
 
     def __init__(self, since: int, summary: str) -> None:
         self.since = since

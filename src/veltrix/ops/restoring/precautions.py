@@ -25,7 +25,6 @@ from veltrix.domain.money.payment_reference import find_payment_references
 from veltrix.domain.notices import has_days_to_pay
 from veltrix.domain.orders.registration import SEATED, PaymentState, Registration
 from veltrix.domain.rules.restores import ticket_numbers_to_skip
-from veltrix.domain.rules_versions import Since
 from veltrix.features.payments.bank.refund_file_records import RefundFileStore
 from veltrix.features.payments.bank.unconfirmed_refunds import UnconfirmedRefunds
 from veltrix.features.payments.bank.unmatched_payments import (
@@ -53,9 +52,8 @@ if TYPE_CHECKING:
 
 _BATCH_SIZE: Final = 50
 # The advice that is printed with each kind of unresolved problem (`OpenItem`).
-_UNPIN_REMEDY: Final = (
-    f"Remove the pin of processing.rules_version (rules {Since.RESTORE_PRECAUTIONS} are needed), and run "
-    "veltrix restore again before the start. Otherwise corrections of invoices, links, ticket codes and "
+_REPEAT_REMEDY: Final = (
+    "Run veltrix restore again before the start. Otherwise corrections of invoices, links, ticket codes and "
     "payment references may repeat those given since the backup."
 )
 _CONFIRM_REMEDY: Final = (
@@ -142,7 +140,7 @@ async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
             # The event existed before the restore, but has not started a new number range for it.
             if event.created_ms < restore.restored_ms and view.counters.restored_ms != restore.restored_ms:
                 items.append(
-                    event_item("repeated_numbers", event, "numbers may be given twice", _UNPIN_REMEDY)
+                    event_item("repeated_numbers", event, "numbers may be given twice", _REPEAT_REMEDY)
                 )
             count = await _count_awaited_transfers(queries, event, restore)
             if count and not await restores.has_statement(event, restore):
