@@ -9,7 +9,6 @@ from tests.support.invitations import InvitingOrganizer
 from tests.support.platform import FAST_SETTINGS, new_idempotency_key, order_body, running_platform
 from tests.support.slots import EVENING, programme_item
 from veltrix.domain.commands import ChangeEvent
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.values import replace
 
 PRICED_EVENT = EVENING | {
@@ -85,15 +84,33 @@ async def open_event_client(platform, settings=PRICED_EVENT, **changes):
 
 
 @asynccontextmanager
-async def event_with_mail(settings=FAST_SETTINGS, rules_version=NEWEST_RULES, **event):
+async def event_with_mail(settings=FAST_SETTINGS, **event):
     """Open an event, start mail delivery, and yield an organizer client with its mailbox."""
-    async with running_platform(settings, rules_version=rules_version) as platform:
-        organizer = InvitingOrganizer(platform, await platform.open_event(**event))
-        await organizer.notification.start()
-        try:
-            yield organizer
-        finally:
-            await organizer.notification.stop()
+    async with (
+        running_platform(settings) as platform,
+        _delivering_mail(platform, await platform.open_event(**event)) as organizer,
+    ):
+        yield organizer
+
+
+@asynccontextmanager
+async def recorded_event_with_mail(snapshot):
+    """Like `event_with_mail`, for the `event` of a snapshot."""
+    async with (
+        running_platform(snapshot=snapshot) as platform,
+        _delivering_mail(platform, platform.recorded["event"]) as organizer,
+    ):
+        yield organizer
+
+
+@asynccontextmanager
+async def _delivering_mail(platform, event):
+    organizer = InvitingOrganizer(platform, event)
+    await organizer.notification.start()
+    try:
+        yield organizer
+    finally:
+        await organizer.notification.stop()
 
 
 async def move_clock_to_utc(moment):

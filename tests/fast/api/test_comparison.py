@@ -92,22 +92,17 @@ async def new_order(platform):
     return f"/v1/registrations/{created.json()['registration']['id']}"
 
 
-@pytest.mark.parametrize(("rules", "versions", "mails"), [(14, [2, 2, 2], 0), (13, [2, 3, 4], 3)])
-async def test_storing_an_id_changes_the_order_once_and_mails_nobody(rules, versions, mails):
-    """Pinned rules decide as before. Each response has the ticket codes."""
-    async with running_platform(rules_version=rules) as platform:
+async def test_storing_an_id_changes_the_order_once_and_mails_nobody():
+    """Each response has the ticket codes."""
+    async with running_platform() as platform:
         path = await new_order(platform)
-        for version, body in zip(versions, [{"metadata": {"crm": "7"}}] * 2 + [{}], strict=True):
+        for body in [{"metadata": {"crm": "7"}}] * 2 + [{}]:
             order = (await platform.organizer.patch(path, json=body)).json()["registration"]
-            assert (order["version"], order["metadata"], order["contact"]["name"]) == (
-                version,
-                {"crm": "7"},
-                "Ada",
-            )
+            assert (order["version"], order["metadata"], order["contact"]["name"]) == (2, {"crm": "7"}, "Ada")
             assert order["seats"][0]["ticket"]
-        assert (await notices_of(platform))[NoticeKind.CHANGED] == mails
+        assert (await notices_of(platform))[NoticeKind.CHANGED] == 0
         await platform.organizer.patch(path, json={"metadata": {"crm": "8"}, "contact": {"name": "Ada King"}})
-        assert (await notices_of(platform))[NoticeKind.CHANGED] == mails + 1
+        assert (await notices_of(platform))[NoticeKind.CHANGED] == 1
 
 
 async def test_a_guest_who_changes_nothing_causes_no_change():

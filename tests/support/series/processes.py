@@ -15,7 +15,6 @@ import httpx
 from tests.support.money_stories.in_process import SeededEntropy, VirtualClock
 from tests.support.platform import FAST_SETTINGS, Platform
 from veltrix.adapters.memory import MemoryLog, MemoryReplies
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.loop import SimulatedLoop
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.services.registration.service import RegistrationService
@@ -105,14 +104,13 @@ class RemotePort:
 class Simulation:
     """The shared stores, with a main process that has no delays and finishes the others' abandoned work."""
 
-    def __init__(self, loop, seed, rules_version):
+    def __init__(self, loop, seed):
         self.loop = loop
         self.random = Random(seed)
         self.switchboard = {}  # the shared registry through which replies reach each process
         self.provider = SimulatedProvider()
         clock = VirtualClock(loop)
         self.platform = Platform(
-            rules_version=rules_version,
             clock=clock,
             entropy=SeededEntropy(seed),
             log=MemoryLog(PARTITIONS, clock=clock),
@@ -141,12 +139,12 @@ class Simulation:
         return [(await self.platform.ledger.event(event)).pools[0].taken for event in events]
 
 
-def simulate(scenario, seed=1, rules_version=NEWEST_RULES):
+def simulate(scenario, seed=1):
     """Run `scenario` with a new `Simulation`, and return its result."""
     loop = SimulatedLoop(Random(seed))
 
     async def main():
-        simulation = Simulation(loop, seed, rules_version)
+        simulation = Simulation(loop, seed)
         platform = simulation.platform
         await platform.start_processing()
         await platform.service.start()

@@ -6,14 +6,11 @@ Each date gets its own event in the background.
 from __future__ import annotations
 
 import asyncio
-from contextlib import asynccontextmanager
-from unittest.mock import patch
 
 from tests.support.clock import wall_clock, within
-from tests.support.platform import POLL_S, running_platform
+from tests.support.platform import POLL_S
 from tests.support.rescheduling import EventClient, settle
 from veltrix.domain.events.local_times import instant_ms
-from veltrix.features.series.date_follower import DateFollower
 
 TUESDAYS = "FREQ=WEEKLY;BYDAY=TU;COUNT=6"
 
@@ -65,23 +62,3 @@ async def add_date(platform, series, start):
     await settle()
     (added,) = (date for date in await fetch_dates(platform, series) if date["planned_at"] == start)
     return EventClient(platform, added["event"])
-
-
-@asynccontextmanager
-async def platform_before_update():
-    """Yield a platform whose series follow no facts, like those of 1.1.0, and a function that updates it."""
-    follow, is_updated = DateFollower._follow, asyncio.Event()
-
-    async def follow_once_updated(*arguments):
-        if is_updated.is_set():
-            await follow(*arguments)
-
-    async def update():
-        await settle()
-        is_updated.set()
-        await platform.adopt_newest_rules()
-        await settle()
-
-    with patch.object(DateFollower, "_follow", follow_once_updated):
-        async with running_platform(rules_version=14) as platform:
-            yield platform, update

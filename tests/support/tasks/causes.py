@@ -13,13 +13,10 @@ from tests.support.clock import wall_clock
 from tests.support.conformance.notice_examples import LEASE_MS, attempt_result, enqueue_notices, notice
 from tests.support.draws import open_draw
 from tests.support.invitations import ADA, InvitingOrganizer
-from tests.support.invoices import lost_vat
 from tests.support.invoices.business import SELLER
 from tests.support.invoices.lost_addresses import (
     COMPANY,
     approve,
-    destroy_address,
-    postponed_with_application,
 )
 from tests.support.payments.questions import EventPaymentsClient
 from tests.support.payments.refund_files import IBAN, RefundFileClient
@@ -32,8 +29,7 @@ from tests.support.restores import simulate_restore_and_pause
 from tests.support.seats import THEATRE
 from tests.support.series import bookings
 from tests.support.series.passes import OFFER, book, buy_pass
-from tests.support.series.priced_dates import TIMES
-from tests.support.series.series import add_date, create_weekly_series, fetch_dates
+from tests.support.series.series import add_date, create_weekly_series
 from tests.support.site.camp import CAMP, child, family, upload
 from tests.support.site.type_changes import change_to_childs_ticket, give_date_of_birth
 from tests.support.slots import DAY_TICKETS, EVENING, EXAM, programme_item
@@ -196,25 +192,13 @@ async def repaired_codes(shop):
 
 
 async def repaired_vat(shop):
-    await lost_vat.damaged_event(shop.platform)
-    await lost_vat.update(shop.platform)
+    """In the snapshot, an event has lost the VAT rate of two orders."""
     yield
     await shop.skip_days(VAT_REPAIR_SHOWN_MS / limits.DAY_MS)
 
 
 async def unseen_consents(shop):
-    """Ada's booking covers both wordings. Bo's does not, and so is not counted."""
-    question = {"key": "sponsor", "label": "Tell Acme", "kind": "permission"}
-    first = await shop.platform.open_event(form={"questions": [question]}, **bookings.FREE, **TIMES)
-    series = await create_weekly_series(shop.platform, event=first)
-    events = [date["event"] for date in await fetch_dates(shop.platform, series)]
-    reworded = {"version": 2, "questions": [question | {"label": "Tell Gamma"}]}
-    await _send(shop, "PATCH", f"/v1/events/{events[0]}", {"form": reworded})
-    for name, dates in ("Ada", events[:2]), ("Bo", events[1:3]):
-        body = bookings.booking_body(dates, name)
-        body["dates"] = [date | {"answers": {"sponsor": True}} for date in body["dates"]]
-        (await bookings.book(shop.platform, body)).raise_for_status()
-    await shop.platform.adopt_newest_rules()
+    """In the snapshot, Ada's booking covers two wordings of a consent. Bo's does not, and is not counted."""
     yield
     assert [task["count"] for task in await tasks_of_kind(shop, "unseen_consents")] == [1]
     await shop.skip_days(UNSEEN_CONSENTS_SHOWN_MS / limits.DAY_MS)
@@ -230,9 +214,8 @@ async def names_expiring(shop):
 
 
 async def lost_addresses(shop):
-    _, application = await postponed_with_application(shop.platform)
-    await destroy_address(shop.platform, application)
-    await lost_vat.update(shop.platform)
+    """In the snapshot, the invoice address of an application for a postponed event was destroyed."""
+    application = shop.recorded["application"]
     await approve(shop.platform, application)
     yield
     path = f"/v1/registrations/{application['id']}/invoices"
@@ -240,10 +223,9 @@ async def lost_addresses(shop):
 
 
 async def wrong_invoices(shop):
-    event, _, _ = await lost_vat.damaged_event(shop.platform)
-    await lost_vat.update(shop.platform)
+    """In the snapshot, an order was invoiced after its VAT rate had been lost."""
     yield
-    await _send(shop, "POST", f"/v1/events/{event}/reissue-invoices")
+    await _send(shop, "POST", f"/v1/events/{shop.recorded['damaged_event']}/reissue-invoices")
 
 
 async def uploads_full(shop):

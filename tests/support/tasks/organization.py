@@ -14,7 +14,7 @@ from email import message_from_bytes, policy
 import msgspec
 
 from tests.support.console.browsing import signed_in
-from tests.support.payments.restores import restorable_shop
+from tests.support.payments.restores import recorded_shop, restorable_shop
 from veltrix.adapters.memory import MemoryReplies
 from veltrix.features.tasks.notifier import TASK_POLL_S
 from veltrix.formats.encoding.change_webhooks import RecordChange
@@ -96,9 +96,9 @@ def crash_once(target, method, *, after):
 
 
 @asynccontextmanager
-async def running_organization(**event):
+async def running_organization(snapshot="", **event):
     """Yield a shop with two registration processes, an owner, and an endpoint for tasks."""
-    async with restorable_shop(**event) as shop:
+    async with recorded_shop(snapshot) if snapshot else restorable_shop(**event) as shop:
         shop.owner = await member(shop)
         endpoint = {"url": "https://chat.example.org/hook", "format": "slack"}
         assert (await shop.platform.organizer.post("/v1/endpoints", json=endpoint)).is_success

@@ -10,8 +10,6 @@ import json
 import shutil
 from contextlib import closing
 
-import pytest
-
 from tests.support.e2e.buyers import Buyer
 from tests.support.e2e.running import ServerProcess, person, until
 from tests.support.filling.provider import Provider, restored_provider
@@ -103,14 +101,11 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Serve
         assert (await platform.run("audit"))[0] == 0
 
 
-@pytest.mark.alike  # only the first case runs, unless pytest gets --full
-@pytest.mark.parametrize("rules_version", ["10", "11"])
-async def test_restore_reconciles_payments_and_refunds_of_an_earlier_release(tmp_path, rules_version) -> None:
+async def test_restore_reconciles_payments_and_refunds_of_an_earlier_release(tmp_path) -> None:
     release = Release(RELEASED / "0.7.0")
     platform = ServerProcess(tmp_path / "data")
     platform.directory.mkdir(mode=0o700)
     release.unpack_embedded(platform.directory)
-    platform.settings["VELTRIX_PROCESSING_RULES_VERSION"] = rules_version
     with restored_provider(release.provider_state("embedded")) as stripe:
         use_provider(platform, stripe)
         paid = [checkout for checkout in stripe.payments.values() if checkout.state == "complete"]

@@ -257,19 +257,6 @@ async def test_a_stopped_job_keeps_no_search_terms():
         assert (job["status"], job["order"]["people"]) == ("stopped", {})
 
 
-async def test_pinned_rules_refuse_jobs_that_the_previous_release_cannot_run(monkeypatch):
-    """Rules version 10 permits a rollback to release 0.7.0, which would have to run these jobs."""
-    async with running_platform(rules_version=10) as platform:
-        event = await platform.open_event(**EVENT_WITH_WORKSHOPS)
-        monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
-        job = await preview_workshop_action(platform, event, action="cancel_tickets")
-        assert job["order"]["people"]["status"] == "confirmed,held,waitlisted"
-        for overrides in ({"people": {"status": "confirmed,applied"}}, {"note": "Sorry"}):
-            body = {"action": "cancel"} | overrides
-            refused = await platform.organizer.post(f"/v1/events/{event}/actions", json=body)
-            assert refused.json().get("type", "").endswith("upgrade_in_progress"), overrides
-
-
 async def test_a_job_can_be_begun_while_its_preview_is_being_made(monkeypatch):
     """A busy server responds before the preview is ready."""
     monkeypatch.setattr(limits, "JOB_PREVIEW_WAIT_S", 0)

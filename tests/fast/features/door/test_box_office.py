@@ -20,7 +20,6 @@ from tests.support.site.conference import ACCOUNT
 from tests.support.slots import programme_item
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import RecordPayment
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.rules_versions import required_rules
 
 SCAN_NUMBERS = count()
@@ -61,9 +60,9 @@ class Till:
 
 
 @asynccontextmanager
-async def two_tills(rules=NEWEST_RULES, **settings):
+async def two_tills(**settings):
     """Yield the platform and two tills for a new event with these settings."""
-    async with running_platform(rules_version=rules) as platform:
+    async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**({"payment": {"transfer": ACCOUNT}} | TWENTY_SEATS | settings))
         yield platform, *[Till(platform.client(await platform.new_key("door")), event) for _ in range(2)]
@@ -187,24 +186,14 @@ async def test_box_office_refund_matches_its_preview_and_an_online_cancellation(
             assert refunded_minor == payment.get("refund_minor", 0)
 
 
-async def test_a_return_under_rules_12_refunds_the_whole_price():
-    """Rules 12 refund the discounted price (2500 less 25%), although the group drops below four tickets."""
-    async with two_tills(rules=12, quantity_discounts=[GROUP_DISCOUNT]) as (_, till, _):
-        code = (await till.sell(4))["codes"][0]
-        for dry_run in True, False:
-            assert (await till.post("door-refunds", ticket=code, dry_run=dry_run))["cash_minor"] == 1875
-
-
-@pytest.mark.parametrize(("rules", "reissued"), [(12, True), (13, False)])
-async def test_undoing_an_invoiced_sale_issues_only_a_credit_note(rules, reissued):
-    """Rules 12 also issued an invoice with a total of zero."""
-    async with two_tills(rules) as (platform, till, _):
+async def test_undoing_an_invoiced_sale_issues_only_a_credit_note():
+    async with two_tills() as (platform, till, _):
         (await platform.organizer.put("/v1/invoice-details", json=SELLER)).raise_for_status()
         sale = await till.sell(2, check_in=True)
         await request_invoice(platform, sale["registration"])
         await till.undo(sale)
         totals = [abs(total) for _, total in await invoices(platform, sale["registration"])]
-        assert totals == [5000, 5000] + [0] * reissued
+        assert totals == [5000, 5000]
 
 
 async def test_an_undo_reverses_only_the_amount_that_is_handed_back():
@@ -255,20 +244,27 @@ def test_card_terminal_payment_needs_rules_12():
     assert required_rules(RecordPayment("", "", amount_minor=1, source=MoneySource.TERMINAL)) == 12
 
 
-@pytest.mark.parametrize(("rules", "is_refused"), [(12, False), (13, True)])
-async def test_sale_is_refused_from_rules_13_if_its_addon_slot_is_full(rules, is_refused):
-    """Rules 12 took the money for the ticket anyway. An empty `addon_to` means an add-on to any ticket."""
+async def test_sale_is_refused_if_its_addon_slot_is_full():
+    """An empty `addon_to` means an add-on to any ticket."""
     ticket_types = [
         {"key": "std", "pools": ["main"], "price": {"amount_minor": 2500}},
         {"key": "meal", "pools": ["meals"], "addon_to": []},
     ]
     pools = [{"key": key, "capacity": 9} for key in ("main", "meals")]
     programme = [programme_item("meal", "12:00", "meal", capacity=1)]
-    async with two_tills(rules, pools=pools, categories=ticket_types, programme=programme) as (_, till, _):
+    async with two_tills(pools=pools, categories=ticket_types, programme=programme) as (_, till, _):
         tickets = [{"category": "std", "addons": [{"category": "meal", "slot": "meal/1"}]}]
         first, second = [await till.post("door-sales", seats=tickets, paid_by="at_door") for _ in range(2)]
         assert first["paid_minor"] == 2500
-        assert (second == "full") == is_refused
+        assert second == "full"
+
+
+async def test_a_sale_whose_payment_names_no_device_is_undone_by_its_seller():
+    """Rules 11, which recorded no devices, decided a cash sale of two tickets."""
+    async with running_platform(snapshot="door/sale-without-device") as platform:
+        sale = platform.recorded["sale"]
+        await Till(platform.client(platform.recorded["key"]), platform.recorded["event"]).undo(sale)
+        assert (await platform.ledger.registration(sale["registration"])).status == "cancelled"
 
 
 async def test_summary_does_not_count_a_donation_as_a_ticket():

@@ -53,14 +53,12 @@ async def test_a_code_is_never_stored_in_clear_text():
         assert b"peaker" not in stored.encrypted + msgspec.json.encode(stored)
 
 
-async def test_old_rules_store_only_the_hash():
-    """A release with rules 10 would drop the text. Resending the code after the upgrade stores it."""
-    async with running_platform(rules_version=10) as platform:
-        event = await platform.open_event(access_codes=SPEAKER_CODES)
-        assert b'"encrypted"' not in await read_command_log(platform)
+async def test_a_code_that_has_only_its_hash_works_and_gets_its_text_when_it_is_resent():
+    """Rules 10 stored an event's access code without its text."""
+    async with running_platform(snapshot="codes/only-hash") as platform:
+        event = platform.recorded["event"]
         assert await codes_of(platform.organizer, event) == [None]
         assert (await platform.register(event, order_body(access_code=CODE_TEXT))).status_code == 201
-        await platform.adopt_newest_rules()
         await platform.organizer.patch(f"/v1/events/{event}", json={"access_codes": SPEAKER_CODES})
         assert await codes_of(platform.organizer, event) == [CODE_TEXT]
 
@@ -92,17 +90,9 @@ async def test_copied_event_inherits_working_codes_despite_its_different_key():
 
 async def test_new_code_propagates_through_a_series_that_has_a_hash_only_code():
     """The occurrences have only the old code's hash, but the series template has its text."""
-    async with running_platform(rules_version=10) as platform:
-        day = local_today() + timedelta(days=2)
-        event = await platform.open_event(
-            access_codes=SPEAKER_CODES, starts_at=f"{day}T10:00", ends_at=f"{day}T12:00"
-        )
-        (old,) = (await platform.organizer.get(f"/v1/events/{event}")).json()["access_codes"]
-        body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=2", "codes": {old["id"]: CODE_TEXT}}
-        series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
-        await wait_for_series(platform, series)
-        await platform.adopt_newest_rules()
-        patch = {"access_codes": [{"id": old["id"], "label": "Talks"}, {"code": "PRESS"}]}
+    async with running_platform(snapshot="codes/only-hash-in-series") as platform:
+        event, series, code = (platform.recorded[name] for name in ("event", "series", "code"))
+        patch = {"access_codes": [{"id": code, "label": "Talks"}, {"code": "PRESS"}]}
         body = {"event": event, "patch": patch, "merge": True}
         assert (await platform.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
         await wait_for_series(platform, series)

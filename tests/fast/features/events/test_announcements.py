@@ -13,7 +13,6 @@ from tests.support.console.browsing import running_console
 from tests.support.invitations import GRACE, PAID, inviting_organizer
 from tests.support.notification.mails import parse_mail
 from tests.support.outages import in_simulated_time
-from tests.support.payments.shop import online_shop
 from tests.support.platform import order_body, running_platform
 from tests.support.series.changes import series_mails
 from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
@@ -136,15 +135,6 @@ async def test_change_note_and_notify_flag_apply_to_later_occurrences():
         ((_, subject, text),) = series_mails(platform)
         assert subject.startswith("New place: School, Room 2")
         assert "Instead of School, Room 1" in text and "A pipe" in text
-
-
-@in_simulated_time
-async def test_earlier_rules_change_an_event_but_refuse_a_note():
-    """Version 11 of the business rules cannot store the note."""
-    async with online_shop(rules_version=11) as (platform, _, event):
-        assert "changes" not in await patch_event(platform, event, venue="Quay")
-        refused = await platform.organizer.patch(f"/v1/events/{event}", json=VENUE_CHANGE)
-        assert refused.json()["type"].endswith("upgrade_in_progress")
 
 
 async def test_the_console_preselects_refunds_only_for_a_new_start():

@@ -146,14 +146,6 @@ async def test_invalid_days_report_the_field_and_the_fault():
             assert validation_errors(response)[0] == (pointer, code), changes
 
 
-async def test_days_need_the_current_rules():
-    """Release 0.7.0 (rules 10) would drop the days."""
-    async with running_platform(rules_version=10) as platform:
-        await platform.wait_for_rules_adoption()
-        response = await platform.organizer.post("/v1/events", json=EVENT | COURSE)
-        assert response.json()["type"].endswith("upgrade_in_progress")
-
-
 async def test_day_can_be_removed_only_before_anyone_registers():
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()

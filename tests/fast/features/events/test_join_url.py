@@ -179,13 +179,6 @@ async def test_only_https_links_are_accepted(link):
         assert [fault["field"] for fault in refused.json()["errors"]] == ["/join_url"]
 
 
-async def test_join_url_is_refused_under_rules_10():
-    """Release 0.7.0, which has version 10 of the business rules, could not read such an event."""
-    async with running_platform(rules_version=10) as platform:
-        refused = await platform.organizer.post("/v1/events", json=EVENT | {"join_url": JOIN_URL})
-        assert refused.json()["type"].endswith("upgrade_in_progress")
-
-
 async def test_the_console_sets_changes_and_removes_the_link():
     """The console asks for confirmation first, because ticket holders will be notified."""
     async with running_console() as (platform, _, sign_in):

@@ -49,12 +49,9 @@ async def test_a_late_limit_holds_for_a_type_whose_orders_were_cancelled():
         assert [order["registration"]["status"] for order in orders] == ["confirmed", "waitlisted"]
 
 
-@pytest.mark.parametrize(
-    ("rules", "is_overtaken", "refusal"),
-    [(15, False, None), (15, True, Refusal.VERSION_CONFLICT), (14, False, Refusal.INVALID_CHANGE)],
-)
-def test_the_rules_refuse_a_limit_that_an_order_has_overtaken(rules, is_overtaken, refusal):
-    partition, spec = partition_with_rules(rules), event_spec()
+@pytest.mark.parametrize(("is_overtaken", "refusal"), [(False, None), (True, Refusal.VERSION_CONFLICT)])
+def test_the_rules_refuse_a_limit_that_an_order_has_overtaken(is_overtaken, refusal):
+    partition, spec = partition_with_rules(), event_spec()
     event = partition.create(spec)
     limited = replace(
         spec, pools=(*spec.pools, PoolSpec("own", 1)), ticket_types=(make_ticket_type("std", "main", "own"),)

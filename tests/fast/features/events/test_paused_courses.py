@@ -6,7 +6,6 @@ from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.invoices.business import SELLER
 from tests.support.invoices.lost_addresses import COMPANY
-from tests.support.invoices.lost_vat import LOSING_RULES, update
 from tests.support.platform import new_idempotency_key, running_platform
 from tests.support.rescheduling import (
     PRICED_EVENT,
@@ -17,7 +16,6 @@ from tests.support.rescheduling import (
     open_event_client,
     settle,
 )
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.ports.access import Scope
 
 COURSE = PRICED_EVENT | {
@@ -112,9 +110,8 @@ async def test_only_the_other_days_move_and_are_valid_again(held, dates):
         assert (await dates_of(event), await attended_days(event)) == (dates, held)
 
 
-@pytest.mark.parametrize(("rules", "expected"), [(15, []), (NEWEST_RULES, ["day-1"])])
-async def test_attendance_before_the_pause_is_entered_after_tickets_became_valid_again(rules, expected):
-    async with running_platform(rules_version=rules) as platform:
+async def test_attendance_before_the_pause_is_entered_after_tickets_became_valid_again():
+    async with running_platform() as platform:
         event = await open_event_client(platform, COURSE)
         await event.buy()
         await move_clock_to_utc("2031-10-13T09:00")
@@ -127,7 +124,7 @@ async def test_attendance_before_the_pause_is_entered_after_tickets_became_valid
         assert (
             await platform.organizer.post(path, json=scan | {"scan_id": "late"}, headers=headers)
         ).is_success
-        assert await attended_days(event) == expected
+        assert await attended_days(event) == ["day-1"]
 
 
 async def test_programme_and_deadlines_of_held_days_stay():
@@ -186,20 +183,13 @@ async def test_old_dates_pass_without_counting_even_after_a_cancellation(held, f
 
 
 @pytest.mark.parametrize(
-    ("postponed_on", "was_cancelled", "from_day"),
-    [("01", False, None), ("01", True, None), ("06", True, "day-2")],
+    ("snapshot", "from_day"), [("01", None), ("01-cancelled", None), ("06-cancelled", "day-2")]
 )
-async def test_postponement_from_before_the_update_counts(postponed_on, was_cancelled, from_day):
-    async with running_platform(rules_version=LOSING_RULES) as platform:
-        event = await open_event_client(platform, COURSE)
-        await event.buy()
-        await move_clock_to_utc(f"2031-10-{postponed_on}T09:00")
-        await event.call("POST", "/postpone", notify=True)
-        await move_clock_to_utc("2031-10-21T09:00")
-        if was_cancelled:
-            await event.call("POST", "/cancel")
-            assert (await event.call("GET", "/cancellation-impact"))["from_day"] == "day-4"
-        await update(platform)
+async def test_postponement_from_before_the_update_counts(snapshot, from_day):
+    """Rules 14 postponed a booked course on this day of October, and perhaps cancelled it on the 21st."""
+    async with running_platform(snapshot=f"rescheduling/course-postponed-{snapshot}") as platform:
+        await settle()
+        event = EventClient(platform, platform.recorded["event"])
         await event.call("POST", "/cancel")
         assert (await event.call("GET", "/cancellation-impact"))["from_day"] == from_day
 
@@ -232,9 +222,8 @@ async def test_tasks_do_not_call_a_cancelled_event_postponed():
         assert {" ".join(task["subject"].split()[2:]) for task in tasks if task["event"]} == {"18 October"}
 
 
-@pytest.mark.parametrize(("rules", "first_day"), [(NEWEST_RULES, "2031-10-18"), (LOSING_RULES, "2031-10-04")])
-async def test_invoice_of_a_buyer_who_waited_begins_with_the_first_charged_day(rules, first_day):
-    async with running_platform(rules_version=rules) as platform:
+async def test_invoice_of_a_buyer_who_waited_begins_with_the_first_charged_day():
+    async with running_platform() as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         scarce = {"pools": [{"key": "main", "capacity": 1}], "waitlist": {"size": 5}}
         event = await open_event_client(platform, COURSE | scarce, prorated=True)
@@ -246,7 +235,7 @@ async def test_invoice_of_a_buyer_who_waited_begins_with_the_first_charged_day(r
         await settle()
         (invoice,) = (await platform.ledger.registration(order["id"])).invoices
         assert (await event.read(order))["payment"]["due_minor"] == 1000
-        assert invoice.starts.startswith(first_day)
+        assert invoice.starts.startswith("2031-10-18")
 
 
 @pytest.mark.parametrize("resumes", [True, False])

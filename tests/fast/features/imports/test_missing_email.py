@@ -82,15 +82,6 @@ async def test_the_console_asks_for_the_names_and_offers_guests_without_an_addre
         assert (await platform.organizer.get(f"/v1/jobs/{job['id']}")).json()["mails"] == 1
 
 
-async def test_job_refuses_the_option_while_older_processes_may_run():
-    async with running_platform(rules_version=15) as platform:
-        await platform.wait_for_rules_adoption()
-        event = await platform.open_event()
-        upload, refusal = await preview(platform, event, GUESTS.encode(), missing_email=True)
-        assert upload["rows_without_email"] == 0
-        assert [error["field"] for error in refusal["errors"]] == ["/missing_email"]
-
-
 async def test_only_guests_with_an_address_are_mailed():
     async with running_platform() as platform:
         event = await platform.open_event(**CAPACITY_100, categories=[{"key": "std"}])

@@ -44,8 +44,8 @@ PRETIX = {
 PRETIX_TEXT = "= Stalls\n[rear]\n1: [front] 1-2 _ [rear] 3-4\n2: 3-1\n= Box\n[seats]\n1: 1"
 
 
-async def convert(content, columns="", **settings):
-    async with running_platform(**settings) as platform:
+async def convert(content, columns=""):
+    async with running_platform() as platform:
         return await platform.organizer.post(
             f"/v1/seating-plans?columns={columns}",
             content=content,
@@ -176,15 +176,11 @@ def test_seat_order_is_derived_from_coordinates(order, turn):
     )
 
 
-@pytest.mark.parametrize(("settings", "name"), [({}, "#1"), ({"rules_version": 12}, "1")])
-async def test_a_round_table_of_pretix_keeps_its_neighbours(settings, name):
-    """Version 12 of the business rules has no tables, so there the table becomes an ordinary row."""
+async def test_a_round_table_of_pretix_keeps_its_neighbours():
     points = [cmath.rect(40, number * cmath.pi / 4) for number in range(8)]
     seats = [
         {"seat_number": number, "position": {"x": point.real, "y": point.imag}}
         for number, point in enumerate(points, 1)
     ]
-    response = await convert(
-        json.dumps({"zones": [{"rows": [{"row_number": 1, "seats": seats}]}]}), **settings
-    )
-    assert response.json()["hall"] == f"{name}: 1-8\n"
+    response = await convert(json.dumps({"zones": [{"rows": [{"row_number": 1, "seats": seats}]}]}))
+    assert response.json()["hall"] == "#1: 1-8\n"

@@ -251,18 +251,6 @@ async def test_payment_arrangement_confirms_without_a_hold(arrangement, due_mino
         assert (await list_registrations(platform, event))[1]["payment"]["due_minor"] == due_minor + 3500
 
 
-async def test_rules_10_refuse_only_the_rows_paid_elsewhere():
-    """Version 10 of the business rules (release 0.7.0) has no arrangements, and could not read such a job."""
-    async with running_platform(rules_version=10) as platform:
-        await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**PAID_EVENT)
-        upload, problem = await preview(platform, event, file_of("Indico"), arrangement="pay_later")
-        assert (upload["arrangements"], problem["errors"][0]["field"]) == ([], "/arrangement")
-        _, report = await run_bulk_job(platform, (await preview(platform, event, file_of("Indico")))[1])
-        assert "upgrade" in report[0]["explanation"]
-        assert list(map(summary, await list_registrations(platform, event))) == [EVA_UNPAID]
-
-
 async def test_an_erasure_takes_the_names_out_of_a_preview(monkeypatch):
     """The small chunk size spreads the names over several stored chunks."""
     monkeypatch.setattr(limits, "JOB_CHUNK", 2)

@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.invitations import ADA, GRACE, PAID, InvitingOrganizer, inviting_organizer
 from tests.support.notification.mails import parse_mail
-from tests.support.outages import advance_hours, in_simulated_time, simulated_platform
+from tests.support.outages import advance_hours, in_simulated_time
 from tests.support.platform import fast_settings, order_body
 from tests.support.registrations.retention import advance_past_event
 from veltrix.domain import limits
@@ -330,18 +330,6 @@ async def test_waiting_mails_are_not_sent_once_registration_is_over():
         assert (await inviter.platform.organizer.patch(inviter.event_path, json=closed_window)).is_success
         await advance_hours(hours=25)
         assert ((await inviter.job(job))["status"], len(inviter.invitations())) == ("done", 1)
-
-
-@in_simulated_time
-async def test_inviting_is_rejected_while_old_rules_are_pinned():
-    """Pinning version 10 of the business rules allows a rollback to release 0.7.0, which has no
-    invitations.
-    """
-    async with simulated_platform(rules_version=10) as platform:
-        path = f"/v1/events/{await platform.open_event()}/invitations"
-        refused = await platform.organizer.post(path, json={"addresses": ADA})
-        assert refused.json()["type"].endswith(":upgrade_in_progress")
-        assert (await platform.organizer.get(path)).json()["items"] == []
 
 
 @in_simulated_time

@@ -26,7 +26,6 @@ from tests.support.series.passes import post_as_holder
 from tests.support.series.priced_series import accepted, as_staff
 from veltrix.domain import limits
 from veltrix.domain.rules.transfers import has_fixed_address
-from veltrix.domain.rules_versions import Since
 from veltrix.ports.queries import Filter
 
 SECOND_DATE = date(2031, 3, 25)
@@ -237,10 +236,3 @@ async def test_a_list_cannot_be_deleted_while_an_event_or_a_series_requires_it(p
     assert "“Padel”" in (await delete()).text  # new dates would still require it
     assert (await platform.organizer.delete(f"/v1/series/{series}")).is_success
     assert (await delete()).status_code == 204
-
-
-async def test_a_list_cannot_be_required_under_a_pin():
-    async with running_platform(rules_version=Since.MEMBERSHIPS - 1) as platform:
-        await create_club(platform)
-        refused = await platform.organizer.post("/v1/events", json=EVENT | club_event())
-        assert problem_of(refused) == "upgrade_in_progress"

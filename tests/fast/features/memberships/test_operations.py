@@ -167,9 +167,3 @@ async def test_a_team_member_who_is_limited_to_events_sees_no_list(club, platfor
     key, secret = new_api_key("acme", [Scope.READ, Scope.WRITE], platform.entropy, platform.clock)
     platform.add_member_key(key, [await platform.open_event()])
     assert (await platform.client(secret).get(f"{club.path}/memberships")).status_code == 403
-
-
-async def test_no_list_is_created_under_the_rules_of_the_last_release():
-    async with running_platform(rules_version=15) as platform:
-        refused = await platform.organizer.post(LISTS, json={"name": "Club"})
-        assert refused.json()["type"].endswith("upgrade_in_progress")

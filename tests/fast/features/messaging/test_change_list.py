@@ -221,13 +221,3 @@ async def test_a_retry_lists_the_note_of_an_interrupted_request(monkeypatch):
             assert (await platform.organizer.patch(path, json={"text": "Late"})).status_code == 503
         await platform.organizer.patch(path, json={"text": "Late"})
         await assert_copy_is_equal(platform, reader, event)
-
-
-async def test_notes_are_not_listed_while_an_older_release_may_read_the_list():
-    async with running_platform(rules_version=13) as platform:
-        order = (await platform.register(await platform.open_event())).json()["registration"]["id"]
-        before = await ChangeReader().catch_up(platform.organizer)
-        assert (
-            await platform.organizer.patch(f"/v1/registrations/{order}/note", json={"text": "Late"})
-        ).is_success
-        assert await ChangeReader().catch_up(platform.organizer) == before

@@ -36,7 +36,6 @@ from veltrix.formats.encoding.change_webhooks import CHANGE_KINDS
 from veltrix.foundation.records.withheld_mails import WithheldMailStore
 from veltrix.ports.errors import OutcomeUnknown
 from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
-from veltrix.ports.notification.settings import Endpoint
 from veltrix.ports.payment_provider import ProviderRefund, RefundOrder, RefundState
 from veltrix.services.notification.config import NotificationConfig
 from veltrix.services.notification.service import NotificationService
@@ -300,21 +299,3 @@ async def test_a_visit_is_reported_as_a_change_of_its_pass():
         assert [body["data"]["event"] for body in (await deliver_webhooks(platform))[endpoint_id]] == [
             pass_event
         ]
-
-
-async def test_nothing_new_is_stored_while_rules_10_are_pinned(monkeypatch):
-    """Pinning version 10 of the business rules allows a rollback to release 0.7.0, which cannot send these
-    webhooks.
-
-    The API rejects such a subscription, but the command line can still store one.
-    """
-    monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
-    async with running_platform(rules_version=10) as platform:
-        await platform.wait_for_rules_adoption()
-        body = {"url": "https://shop.example.org/hooks", "kinds": ["refund.sent"]}
-        refused = await platform.organizer.post("/v1/endpoints", json=body)
-        assert refused.json()["type"].endswith("upgrade_in_progress")
-        await platform.notification_settings.put_endpoint(Endpoint("ep_1", "acme", body["url"], CHANGE_KINDS))
-        await create_weekly_series(platform)
-        assert await deliver_webhooks(platform) == {}
-        assert await platform.notification_settings.actions(after_seq=0, limit=10) == []

@@ -287,17 +287,6 @@ def test_with_sender_rewrites_headers_but_not_the_body(name):
     assert with_sender(mail, "me@new.org") == Mail("n", "me@new.org", "a@b.org", expected)
 
 
-async def test_account_cannot_be_saved_while_old_rules_are_pinned(tmp_path, monkeypatch):
-    """Rules version 10 permits a rollback to a release that would never send the mails in the account's
-    queue.
-    """
-    monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
-    async with mail_account_harness(tmp_path, rules_version=10) as harness:
-        assert (await harness.save()).status_code == 503
-        await harness.platform.adopt_newest_rules()
-        assert (await harness.save()).status_code == 200
-
-
 async def test_calendar_replies_go_to_the_account(tmp_path):
     """The first registration caches the mail text with the deployment's address, which must not be reused."""
     async with mail_account_harness(tmp_path) as harness:

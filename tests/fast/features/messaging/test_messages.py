@@ -14,7 +14,6 @@ import pytest
 from tests.support.clock import wall_clock
 from tests.support.conformance.notice_examples import mails
 from tests.support.messaging.harness import MESSAGE_TEXTS, SEND_NOW, MessageHarness, message_harness
-from tests.support.platform import running_platform
 from veltrix.domain import limits
 from veltrix.foundation.jobs.runner import JobRunner
 from veltrix.ports.errors import Unavailable
@@ -294,18 +293,3 @@ async def test_sending_resumes_after_a_crash_without_duplicate_mails(monkeypatch
         assert unsaved_steps
         assert list(harness.received_texts()) == [name.lower() for name in names]
         assert result["message"]["people"] == len(names)
-
-
-async def test_new_recipient_filters_are_rejected_while_old_rules_are_pinned(monkeypatch):
-    """Rules version 10 permits a rollback to release 0.7.0, which must be able to send the message."""
-    async with running_platform(rules_version=10) as platform:
-        path = f"/v1/events/{await platform.open_event()}/messages"
-        monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
-        for to, is_stored in (
-            ({"status": "confirmed"}, True),
-            ({"status": "entered"}, False),
-            ({"suspicious": "true"}, False),
-        ):
-            body = {"to": to, "texts": MESSAGE_TEXTS}
-            response = await platform.organizer.post(path, json=body)
-            assert response.status_code == (201 if is_stored else 503), response.text

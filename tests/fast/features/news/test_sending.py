@@ -5,12 +5,11 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.messaging.harness import SEND_NOW, message_harness
-from tests.support.messaging.news import NEWS_TEXTS, create_news, ended, follow, member_list, send_news
+from tests.support.messaging.harness import message_harness
+from tests.support.messaging.news import create_news, ended, follow, member_list, send_news
 from tests.support.outages import advance_hours, in_simulated_time, simulated_platform
-from tests.support.platform import order_body, running_platform
+from tests.support.platform import order_body
 from veltrix.domain import limits
-from veltrix.domain.rules_versions import Since
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.notices import NoticeFilter
@@ -173,12 +172,6 @@ async def test_news_and_the_messages_of_an_event_are_apart():
         for path, own, other in (("/v1/news", news, message), (harness.path, message, news)):
             assert [item["id"] for item in (await api.get(path)).json()["items"]] == [own]
             assert (await api.get(f"{path}/{other}")).status_code == 404
-
-
-async def test_news_is_refused_under_a_pin():
-    async with running_platform(rules_version=Since.NEWS - 1) as platform:
-        body = {"texts": NEWS_TEXTS, "to": {"followers": True}, "send": SEND_NOW}
-        assert "upgrade_in_progress" in (await platform.organizer.post("/v1/news", json=body)).text
 
 
 async def test_a_series_is_offered_once_and_its_link_keeps_the_source():

@@ -86,18 +86,3 @@ async def test_manager_changes_the_public_contact_but_not_the_invoice_contact():
         saved = await manager.put("/v1/branding", json={"contact": "manager@example.org"})
         assert saved.json()["contact"] == "manager@example.org"
         assert (await platform.organizer.get("/v1/invoice-details")).json()["email"] == "owner@example.org"
-
-
-async def test_typed_texts_are_refused_while_a_rollback_is_possible(monkeypatch):
-    """Rules version 10 permits a rollback to a release that cannot serve typed texts, which would remove
-    the imprint.
-    """
-    monkeypatch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
-    async with running_platform(rules_version=10) as platform:
-        typed = await platform.organizer.patch(LEGAL_TEXTS_PATH, json={"imprint": {"text": "Us"}})
-        assert typed.status_code == 503
-        assert (await platform.organizer.get("/v1/branding")).json()["imprint"] == ""
-        linked = await platform.organizer.patch(
-            LEGAL_TEXTS_PATH, json={"imprint": {"url": "https://a.example/i"}}
-        )
-        assert linked.status_code == 200

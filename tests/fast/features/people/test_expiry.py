@@ -378,12 +378,6 @@ async def test_a_buyer_without_an_address_stays_until_the_date_to_which_they_cha
         assert await names(platform, events[0]) == await names(platform, events[-1]) == set()
 
 
-async def test_the_setting_is_refused_while_an_older_release_may_run():
-    async with running_platform(rules_version=15) as platform:
-        response = await platform.organizer.put("/v1/name-expiry", json={"months": 6})
-        assert response.json()["type"].endswith("upgrade_in_progress")
-
-
 async def test_the_console_counts_before_it_turns_the_expiry_on():
     async with running_console() as (platform, _, sign_in):
         await register(platform, await open_event(platform), "Ada")

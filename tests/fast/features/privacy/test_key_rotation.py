@@ -118,22 +118,22 @@ async def test_erasing_an_attendee_in_the_payers_data_keeps_the_account(monkeypa
         assert await refund_client.pending_refunds() == [("Ada", 2500, IBAN, None)]
 
 
-@pytest.mark.parametrize("payer", ["ada@example.org", "lovelace@example.org"])
+@pytest.mark.parametrize("payer", ["ada", "lovelace"])
 async def test_account_of_a_rules_10_previous_holder_is_kept_until_erasure(payer):
-    """After a ticket transfer under the old rules version 10, the registration holds no data of the payer."""
-    async with running_platform(rules_version=10) as platform:
-        refund_client, ada = await paid_order(platform)
-        await send(platform, "PATCH", f"/v1/registrations/{ada['id']}", {"contact": {"email": payer}})
-        await send(platform, "POST", f"/v1/registrations/{ada['id']}/transfer", {"contact": BO})
-        await platform.adopt_newest_rules()
-        await refund_client.refund(ada)
+    """Ada paid by bank transfer, set her address to the payer's, and transferred the order to Bo.
+
+    Rules 10 decided this, so the registration holds no data of the payer.
+    """
+    async with running_platform(snapshot=f"privacy/transferred-by-{payer}") as platform:
+        refund_client = RefundFileClient(platform, platform.recorded["event"])
+        await refund_client.refund(platform.recorded["order"])
         assert [iban for _, _, iban, _ in await refund_client.pending_refunds()] == [IBAN]
         await delete_answers(platform, refund_client.event)
         assert "vegan" not in await decryptable_data(platform, refund_client.event)
         assert [iban for _, _, iban, _ in await refund_client.pending_refunds()] == [IBAN]
         await erase(platform, refund_client.event, BO["email"])
         assert (await vault_audit(platform).run()).decrypted > 0
-        await erase(platform, refund_client.event, payer)
+        await erase(platform, refund_client.event, f"{payer}@example.org")
         assert (await vault_audit(platform).run()).decrypted == 0
 
 

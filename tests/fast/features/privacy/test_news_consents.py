@@ -2,8 +2,6 @@
 
 import asyncio
 
-import pytest
-
 from tests.support.api.changes import AMPLE_CAPACITY, ChangeReader, assert_copy_is_equal
 from tests.support.platform import notices_of, order_body, running_platform
 from veltrix.domain import limits
@@ -42,11 +40,10 @@ async def withdrawn(platform, *orders):
     return result
 
 
-@pytest.mark.parametrize(("rules", "reason"), [(13, "erasure"), (14, "consent_withdrawn")])
-async def test_unsubscribing_withdraws_the_consent_in_all_orders_without_a_mail(rules, reason, monkeypatch):
+async def test_unsubscribing_withdraws_the_consent_in_all_orders_without_a_mail(monkeypatch):
     """One of Ada's orders is cancelled. Bo only stops reminders."""
     monkeypatch.setattr(limits, "JOB_CHUNK", 1)
-    async with running_platform(rules_version=rules) as platform:
+    async with running_platform() as platform:
         reader, events = ChangeReader(), [await platform.open_event(form=FORM) for _ in range(2)]
         orders = [await subscribe(platform, event, name) for event in events for name in ("Bo", "Ada")]
         await platform.organizer.post(f"/v1/registrations/{orders[1]}/cancel")
@@ -57,7 +54,10 @@ async def test_unsubscribing_withdraws_the_consent_in_all_orders_without_a_mail(
         await asyncio.sleep(5)
         assert await withdrawn(platform, *orders) == [[], ["news"]] * 2
         await assert_copy_is_equal(platform, reader, *events)
-        assert (reader.changes[-1]["data"]["reason"], await notices_of(platform)) == (reason, mails)
+        assert (reader.changes[-1]["data"]["reason"], await notices_of(platform)) == (
+            "consent_withdrawn",
+            mails,
+        )
 
 
 async def test_a_review_waits_through_a_restart_and_keeps_a_later_consent():

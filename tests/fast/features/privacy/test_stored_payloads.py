@@ -12,6 +12,7 @@ import pytest
 
 from tests.support.platform import FastPollingLog, order_body, running_platform
 from tests.support.registrations.erasure import decryptable_data, erase
+from tests.support.registrations.guests import keep_guests_in_contact_data
 from tests.support.registrations.retention import delete_answers
 from veltrix.domain import limits
 from veltrix.formats.encoding.wire import decode_command
@@ -42,10 +43,11 @@ async def register_with_guest(platform, event, buyer_name):
     assert response.status_code == 201, response.text
 
 
-@pytest.mark.parametrize("rules", [{}, {"rules_version": 5}], ids=["own key", "in the contact's data"])
-async def test_guest_is_erased_from_records_before_and_after_a_log_loss(rules):
-    """Under the old rules version 5, a guest's data is encrypted together with the buyer's."""
-    async with running_platform(log=TruncatedLog(), **rules) as platform:
+@pytest.mark.parametrize("has_own_key", [True, False], ids=["own key", "in the contact's data"])
+async def test_guest_is_erased_from_records_before_and_after_a_log_loss(has_own_key, monkeypatch):
+    if not has_own_key:
+        keep_guests_in_contact_data(monkeypatch)
+    async with running_platform(log=TruncatedLog()) as platform:
         event = await platform.open_event(form=FORM)
         await register_with_guest(platform, event, "Ada")
         await platform.log.lose()

@@ -36,7 +36,6 @@ from tests.support.series.passes import book, buy_pass, create_pass_sale, post_a
 from tests.support.series.series import fetch_dates
 from tests.support.site.my_tickets import wait_for_ticket_mails
 from tests.support.stored_kinds import record_kinds, tables
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.formats.encoding.encryption import DecryptionError, decrypt_secret
 from veltrix.formats.encoding.wire import decode_command
 from veltrix.foundation.schemas.personal_data import decrypt_payloads
@@ -394,15 +393,17 @@ async def check_exports(platform, events, links):
     )
 
 
-@pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
-async def test_the_account_that_paid_is_in_both_exports(rules_version):
-    """Under rules 10, the account is stored in the format of release 0.7.0."""
-    async with running_platform(rules_version=rules_version) as platform:
-        await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**TRANSFER_PAYMENT)
-        registration, link = await register(platform, event, "Zenobia")
-        await BankOffice(platform, event).import_transfer(registration, PAYING_IBAN, 25, "Zenobia Q")
-        await BankOffice(platform, event).refund(registration)
+@pytest.mark.parametrize("snapshot", ["", "privacy/paying-account"])
+async def test_the_account_that_paid_is_in_both_exports(snapshot):
+    """In the snapshot, the account is stored in the format of release 0.7.0."""
+    async with running_platform(snapshot=snapshot) as platform:
+        if snapshot:
+            event, link = platform.recorded["event"], platform.recorded["link"]
+        else:
+            event = await platform.open_event(**TRANSFER_PAYMENT)
+            registration, link = await register(platform, event, "Zenobia")
+            await BankOffice(platform, event).import_transfer(registration, PAYING_IBAN, 25, "Zenobia Q")
+            await BankOffice(platform, event).refund(registration)
         for path in (f"/v1/people/export?email={EMAIL}", f"/v1/registrations/{link}/export"):
             (account,) = (await successful_json(platform.organizer.get(path)))["bank_accounts"]
             assert (account["holder"], account["iban"]) == ("Zenobia Q", PAYING_IBAN)

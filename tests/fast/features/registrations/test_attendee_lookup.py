@@ -1,7 +1,7 @@
 """Guests (attendees registered by a contact) can be found, exported and erased by their own e-mail address.
 
-Since rules version 4, a guest with an address has a separate encrypted payload. Before, guests were part of
-the contact's payload. Most tests run with both layouts.
+A guest with an address has a separate encrypted payload, but stored orders may have their guests in the
+contact's payload. Most tests run with both layouts.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import pytest
 
 from tests.support.platform import Platform, new_idempotency_key, order_body, running_platform
 from tests.support.registrations.erasure import decryptable_data, erase
-from tests.support.rules_versions import VERSION_4
+from tests.support.registrations.guests import keep_guests_in_contact_data
 from veltrix.ops.audit import audit
 
 pytestmark = pytest.mark.extended
@@ -24,10 +24,14 @@ GINA = {"name": "Gina Guest", "email": "gina@example.org"}
 HUGO = {"name": "Hugo Guest", "email": "hugo@example.org"}
 
 
-@pytest.fixture(params=[VERSION_4 - 1, VERSION_4])
-async def platform(request: pytest.FixtureRequest) -> AsyncIterator[Platform]:
+@pytest.fixture(params=[False, True], ids=["in the contact's data", "own data"])
+async def platform(
+    request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
+) -> AsyncIterator[Platform]:
     """Yield a platform for each of the two layouts of guest data."""
-    async with running_platform(rules_version=request.param) as opened:
+    if not request.param:
+        keep_guests_in_contact_data(monkeypatch)
+    async with running_platform() as opened:
         await opened.wait_for_rules_adoption()
         yield opened
 

@@ -147,12 +147,11 @@ async def test_donors_get_their_own_messages_and_the_cancellation():
         assert set(await mails_after(harness, event.call("POST", "/cancel"))) == {"ada", "bob", "cleo"}
 
 
-@pytest.mark.parametrize(("rules", "expected"), [(14, [3250, 0, 3250]), (15, [2000, 1250, 3250])])
-async def test_what_the_terms_keep_of_a_donation_stays_a_donation(rules, expected):
-    async with running_platform(rules_version=rules) as platform:
+async def test_what_the_terms_keep_of_a_donation_stays_a_donation():
+    async with running_platform() as platform:
         event = await open_event_client(platform, GALA)
         await event.cancel_as_attendee(await buy(event, TICKET, GIFT))
-        assert await totals(event, "fee", "donated", "refund") == expected
+        assert await totals(event, "fee", "donated", "refund") == [2000, 1250, 3250]
 
 
 async def test_the_report_has_what_a_cancelled_order_leaves():

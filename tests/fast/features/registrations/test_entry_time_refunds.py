@@ -2,23 +2,20 @@
 price.
 """
 
-import pytest
-
 from tests.support.matrix.axes import FEATURES
 from tests.support.matrix.sales import BASE, LAST_DAY, Sale
 from tests.support.platform import order_body, running_platform
 
 
-@pytest.mark.parametrize(("rules", "entry_price_minor"), [(12, 3200), (13, 4800)])
-async def test_refunding_another_day_keeps_the_price_of_an_entry_time(rules, entry_price_minor):
+async def test_refunding_another_day_keeps_the_price_of_an_entry_time():
     """The order has a €60 ticket for all three days and a €48 timed-entry ticket.
 
-    Refunding the last day takes a third off the first ticket only. Version 12 of the decision rules wrongly
-    reduced both. The final prices are read from the response to a small payment.
+    Refunding the last day takes a third off the first ticket only. The final prices are read from the
+    response to a small payment.
     """
     # Merge settings from the combinatorial sales tests. `mixed_party` makes the first ticket an ordinary one.
     sale = BASE | FEATURES["entry time"] | Sale(mixed_party=True)
-    async with running_platform(rules_version=rules) as platform:
+    async with running_platform() as platform:
         event = (
             await platform.organizer.post("/v1/events", json=sale.event_body() | {"slug": "fair"})
         ).json()["id"]
@@ -33,4 +30,4 @@ async def test_refunding_another_day_keeps_the_price_of_an_entry_time(rules, ent
             f"/v1/registrations/{order['id']}/payments", json={"amount_minor": 100}
         )
         tickets = paid.json()["registration"]["seats"]
-        assert [ticket["price"]["amount_minor"] for ticket in tickets] == [4000, entry_price_minor]
+        assert [ticket["price"]["amount_minor"] for ticket in tickets] == [4000, 4800]

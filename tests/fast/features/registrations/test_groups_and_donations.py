@@ -100,16 +100,6 @@ async def test_change_to_a_ticket_type_of_another_size_is_refused(old, new):
         assert response.status_code == 422
 
 
-async def test_under_rules_15_the_buyer_cannot_cancel_a_group_after_transferring_a_seat():
-    async with running_platform(rules_version=15) as platform:
-        path, tickets = await order(platform, await platform.open_event(**GALA), "table", "std")
-        body = {"seat": tickets[1]["number"], "contact": order_body("Bob")["contact"]}
-        assert (await platform.public.post(f"{path}/transfer", json=body)).is_success
-        assert (
-            await platform.public.post(f"{path}/cancel", json={"seat": tickets[0]["number"]})
-        ).is_client_error
-
-
 @pytest.mark.parametrize(
     "ticket_type",
     [TABLE | {"admits": 11}, TABLE | {"addon_to": []}, TABLE | {"after": "std"}, GIFT | {"pools": ["main"]}],
@@ -131,12 +121,6 @@ async def test_a_published_ticket_type_keeps_its_size():
             "admits"
             in (await platform.organizer.patch(f"/v1/events/{event}", json=body)).json()["errors"][0]["field"]
         )
-
-
-async def test_older_rules_refuse_groups():
-    """A server that is not updated yet would sell a table as one seat."""
-    async with running_platform(rules_version=12) as platform:
-        assert not (await platform.organizer.post("/v1/events", json=EVENT | GALA)).is_success
 
 
 async def test_tables_and_donations_created_in_the_console_can_be_bought():
@@ -324,19 +308,18 @@ async def euros_with_code(platform, event):
 
 
 @pytest.mark.parametrize(
-    ("rules", "fields", "euros"),
+    ("fields", "euros"),
     [
-        (14, {"c0.kind": FREE}, [100, 0]),
-        (14, {"c0.kind": FIXED_PRICE, "c0.value": "5"}, [100, 5]),
-        (14, {"c0.kind": PERCENT, "c0.value": "100"}, [100, 0]),
-        (14, {"c0.kind": PERCENT, "c0.value": "10"}, [90, 30]),
-        (14, {"c0.kind": FREE, "c0.for.table": "1"}, [0, 30]),
-        (13, {"c0.kind": FREE}, [0, 30]),
+        ({"c0.kind": FREE}, [100, 0]),
+        ({"c0.kind": FIXED_PRICE, "c0.value": "5"}, [100, 5]),
+        ({"c0.kind": PERCENT, "c0.value": "100"}, [100, 0]),
+        ({"c0.kind": PERCENT, "c0.value": "10"}, [90, 30]),
+        ({"c0.kind": FREE, "c0.for.table": "1"}, [0, 30]),
     ],
 )
-async def test_the_price_of_a_new_console_code_reaches_only_a_group_that_it_names(rules, fields, euros):
+async def test_the_price_of_a_new_console_code_reaches_only_a_group_that_it_names(fields, euros):
     """A table that the code skips does not take its only use either."""
-    async with running_console(rules_version=rules) as (platform, _, sign_in):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**GALA)
         await save_dialog(
             await sign_in(), event, "tickets?add=c", {"c0.code": "SPEAKER", "c0.uses": "1"} | fields

@@ -57,11 +57,18 @@ async def cancel_as_stranger(platform):
     return refund_client, f"/v1/registrations/{ada['id']}", link
 
 
-@pytest.mark.parametrize("rules_version", [10, 11])
-async def test_the_address_is_corrected_while_a_refund_is_owed(rules_version):
-    """The refund goes to the account that paid, and the right address gets a link."""
-    async with running_platform(rules_version=rules_version) as platform:
-        refund_client, path, link = await cancel_as_stranger(platform)
+@pytest.mark.parametrize("snapshot", ["", "corrections/refund-owed"])
+async def test_the_address_is_corrected_while_a_refund_is_owed(snapshot):
+    """The refund goes to the account that paid, and the right address gets a link.
+
+    In the snapshot, rules 10 have decided `cancel_as_stranger`.
+    """
+    async with running_platform(snapshot=snapshot) as platform:
+        if snapshot:
+            refund_client = RefundFileClient(platform, platform.recorded["event"])
+            path, link = platform.recorded["path"], platform.recorded["link"]
+        else:
+            refund_client, path, link = await cancel_as_stranger(platform)
         assert (await platform.organizer.patch(path, json=CORRECTION)).status_code == 200
         assert await status_of(platform, link) == 410
         assert await status_of(platform, mailed_link(platform)) == 200
@@ -101,9 +108,8 @@ async def test_a_file_with_the_strangers_account_cannot_be_downloaded():
         assert await refund_client.transfers(await refund_client.create_file()) == [(IBAN, "25.00")]
 
 
-@pytest.mark.parametrize("rules_version", [10, 11])
-async def test_console_corrects_the_address_for_a_cancelled_event(rules_version):
-    async with running_console(rules_version=rules_version) as (platform, _, sign_in):
+async def test_console_corrects_the_address_for_a_cancelled_event():
+    async with running_console() as (platform, _, sign_in):
         refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
         ada = await refund_client.create_paid_order("Ada", IBAN)
         member = await sign_in()
@@ -116,9 +122,8 @@ async def test_console_corrects_the_address_for_a_cancelled_event(rules_version)
         assert await status_of(platform, mailed_link(platform)) == 200
 
 
-@pytest.mark.parametrize("rules_version", [10, 11])
-async def test_correction_revokes_unclaimed_links_and_offers(rules_version):
-    async with running_platform(rules_version=rules_version) as platform:
+async def test_correction_revokes_unclaimed_links_and_offers():
+    async with running_platform() as platform:
         event = await platform.open_event(attendee_names=True, passing_on=True)
         tickets = [{"category": "std"}, {"category": "std", "answers_later": True}]
         created = (await platform.register(event, order_body() | {"seats": tickets})).json()
@@ -141,11 +146,10 @@ async def rebook_to(platform, link, event):
     return new_link, platform.signer.read_link(new_link).registration
 
 
-@pytest.mark.parametrize("rules_version", [10, 11])
 @pytest.mark.parametrize("is_free", [True, False])
-async def test_correction_revokes_links_from_before_a_rebooking(rules_version, is_free):
+async def test_correction_revokes_links_from_before_a_rebooking(is_free):
     """The old links lead to the current occurrence, and may give access to a refund."""
-    async with running_platform(rules_version=rules_version) as platform:
+    async with running_platform() as platform:
         _, events = await create_rebookable_series(
             platform, **({} if is_free else TRANSFER_PAYMENT | {"categories": EVENT["categories"]})
         )
@@ -232,10 +236,9 @@ async def test_correction_revokes_the_order_link_of_a_transferred_occurrence():
         assert view["former_holders"][0]["email"] == CORRECT_EMAIL
 
 
-@pytest.mark.parametrize("rules_version", [10, 11])
-async def test_an_unpaid_order_of_a_cancelled_event_is_corrected(rules_version):
+async def test_an_unpaid_order_of_a_cancelled_event_is_corrected():
     """The payment may still arrive, and the resulting mail has a link to the refund."""
-    async with running_console(rules_version=rules_version) as (platform, _, sign_in):
+    async with running_console() as (platform, _, sign_in):
         member = await sign_in()
         _, events = await create_rebookable_series(
             platform, **TRANSFER_PAYMENT | {"categories": EVENT["categories"]}
@@ -253,9 +256,8 @@ async def test_an_unpaid_order_of_a_cancelled_event_is_corrected(rules_version):
         ]
 
 
-@pytest.mark.parametrize("rules_version", [10, 11])
-async def test_correcting_a_rebooked_registration_also_corrects_its_successor(rules_version):
-    async with running_platform(rules_version=rules_version) as platform:
+async def test_correcting_a_rebooked_registration_also_corrects_its_successor():
+    async with running_platform() as platform:
         _, events = await create_rebookable_series(platform)
         created = (await platform.register(events[0], order_body())).json()
         link, current_id = await rebook_to(platform, created["link"], events[1])
@@ -265,3 +267,14 @@ async def test_correcting_a_rebooked_registration_also_corrects_its_successor(ru
         assert (await platform.organizer.get(f"/v1/registrations/{current_id}")).json()["contact"][
             "email"
         ] == CORRECT_EMAIL
+
+
+@pytest.mark.parametrize("snapshot", ["corrections/rebooked-free", "corrections/rebooked-priced"])
+@pytest.mark.parametrize("corrected", [0, -1], ids=["first", "current"])
+async def test_correction_covers_the_rebookings_of_rules_10(snapshot, corrected):
+    """An order was rebooked twice. The snapshot has the ids and links of its three registrations."""
+    async with running_platform(snapshot=snapshot) as platform:
+        paths = [f"/v1/registrations/{registration}" for registration in platform.recorded["ids"]]
+        assert (await platform.organizer.patch(paths[corrected], json=CORRECTION)).status_code == 200
+        assert [await status_of(platform, link) for link in platform.recorded["links"]] == [410] * 3
+        assert (await platform.organizer.get(paths[-1])).json()["contact"]["email"] == CORRECT_EMAIL

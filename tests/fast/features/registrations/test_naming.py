@@ -8,7 +8,6 @@ from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.invoices.business import (
     ADDRESS,
-    invoicing_platform,
     post_payment,
     request_invoice,
     text_of_pdf,
@@ -57,12 +56,10 @@ async def test_an_unpaid_order_has_the_date_and_a_cancelled_table_is_one_line():
 
 
 async def test_new_invoices_name_each_workshop_and_its_day_and_issued_ones_stay():
-    taxed = [ticket_type | {"tax_percent": 19} for ticket_type in SUMMIT["categories"]]
-    async with invoicing_platform(rules_version=13, **SUMMIT | {"categories": taxed}) as (platform, event):
-        order = (await platform.register(event, SUMMIT_ORDER)).json()["registration"]["id"]
-        await request_invoice(platform, order, ADDRESS)
-        (issued,) = await xml_documents(platform, order)
-        await platform.adopt_newest_rules()
+    """Rules 13 invoiced `SUMMIT_ORDER`. The snapshot has that invoice's XML."""
+    async with running_platform(snapshot="invoices/unnamed-slots") as platform:
+        await platform.wait_for_rules_adoption()
+        order, issued = platform.recorded["order"], platform.recorded["xml"].encode()
         await post_payment(platform, order, 86_000)
         assert await xml_documents(platform, order) == [issued]
         await request_invoice(platform, order, ADDRESS | {"name": "Another Company"})

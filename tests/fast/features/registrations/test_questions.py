@@ -104,16 +104,6 @@ async def test_contradictory_form_is_refused_with_an_error_naming_the_option(que
         assert faulty_fields(response) == [f"/form/questions/{field}"]
 
 
-@pytest.mark.parametrize("question", [ALLERGIES, BORN])
-async def test_yes_no_questions_and_age_limits_are_refused_under_rules_version_11(question):
-    """Version 11 of the decision rules is that of release 0.8.0, which supports neither."""
-    async with running_platform(rules_version=11) as platform:
-        response = await platform.organizer.post(
-            "/v1/events", json=EVENT | CAMP | {"form": {"questions": [question]}}
-        )
-        assert response.json()["type"].endswith("upgrade_in_progress")
-
-
 async def test_editing_a_question_in_the_console_drops_empty_and_inapplicable_options():
     """Other questions are unchanged, and a question that another depends on cannot be removed."""
     async with running_console() as (platform, _, sign_in):

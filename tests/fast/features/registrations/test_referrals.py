@@ -5,7 +5,6 @@ import json
 from random import Random
 
 import pytest
-from msgspec import UNSET
 
 from tests.support.clock import wall_clock
 from tests.support.platform import new_idempotency_key, order_body, running_platform
@@ -16,10 +15,7 @@ from tests.support.series.passes import post_as_holder
 from tests.support.series.priced_series import accepted
 from veltrix.domain import limits
 from veltrix.domain.orders.referrals import clean_referral
-from veltrix.domain.rules_versions import Since
 from veltrix.ports.queries import Filter
-
-PINNED_RULES = Since.REFERRALS - 1
 
 
 @pytest.mark.parametrize(
@@ -53,16 +49,10 @@ def test_a_referral_stays_as_it_is_from_page_to_page():
 
 
 @pytest.mark.parametrize(
-    ("rules", "sent", "stored"),
-    [
-        (limits.NEWEST_RULES, "Newsletter", "newsletter"),
-        (limits.NEWEST_RULES, "ada@example.org", None),
-        (limits.NEWEST_RULES, None, None),
-        (PINNED_RULES, "newsletter", None),
-    ],
+    ("sent", "stored"), [("Newsletter", "newsletter"), ("ada@example.org", None), (None, None)]
 )
-async def test_a_referral_never_fails_an_order_or_a_booking(rules, sent, stored):
-    async with running_platform(rules_version=rules) as platform:
+async def test_a_referral_never_fails_an_order_or_a_booking(sent, stored):
+    async with running_platform() as platform:
         _, events = await create_rebookable_series(platform)
         order = accepted(await platform.register(events[0], order_body(referral=sent)))
         booking = accepted(await book(platform, booking_body(events[1:3], referral=sent)))
@@ -82,9 +72,8 @@ async def test_a_retry_through_another_link_is_the_same_request():
         assert [order.referral for order in orders] == ["first"]
 
 
-@pytest.mark.parametrize("rules", [limits.NEWEST_RULES, PINNED_RULES])
-async def test_transfers_and_changes_of_date_keep_the_referral_and_the_date_of_sale(rules):
-    async with running_platform(rules_version=rules) as platform:
+async def test_transfers_and_changes_of_date_keep_the_referral_and_the_date_of_sale():
+    async with running_platform() as platform:
         _, events = await create_rebookable_series(platform)
         link = accepted(await platform.register(events[0], order_body(tickets=2, referral="poster")))["link"]
         (bought,) = await platform.ledger.registrations(Filter(events[0]), -1, 10)
@@ -95,7 +84,7 @@ async def test_transfers_and_changes_of_date_keep_the_referral_and_the_date_of_s
         accepted(await post_as_holder(platform, link, "transfer", seat=number, contact=friend))
 
         orders = await platform.ledger.registrations(Filter(events[2]), -1, 10)
-        kept = (UNSET, UNSET) if rules == PINNED_RULES else ("poster", bought.decided_ms)
+        kept = ("poster", bought.decided_ms)
         assert [(order.referral, order.first_sold_ms) for order in orders] == [kept, kept]
         assert all(order.sold_ms == (order.first_sold_ms or order.decided_ms) for order in orders)
 

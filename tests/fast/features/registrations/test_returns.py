@@ -16,6 +16,7 @@ from tests.support.rescheduling import (
     mails_after,
     move_clock_to_utc,
     open_event_client,
+    recorded_event_with_mail,
     settle,
 )
 from tests.support.series.passes import post_as_holder
@@ -140,14 +141,11 @@ async def test_organizer_decides_about_the_extra_of_a_used_ticket():
 
 
 async def test_new_holder_cancels_the_tickets_but_not_the_givers_donation():
-    """Up to rules 15, a donation stayed in a transferred order."""
-    async with event_with_mail(rules_version=15, **GALA) as harness:
-        event = EventClient(harness.platform, harness.event)
-        order = await buy(event, GIFT, TICKET, TICKET)
-        contact = {"name": "Bob", "email": "bob@example.org"}
-        sent = await mails_after(harness, act(event, order, "transfer", contact=contact))
-        received = {"link": re.search(r"/r/(r1\w+)", sent["bob"])[1]}
-        assert (await event.cancel_as_attendee(received, seat=order["seats"][0]["number"])).is_client_error
+    """Rules 15 left Ada's donation in an order with two tickets that she transferred to Bob."""
+    async with recorded_event_with_mail("transfers/donation-and-two-tickets") as harness:
+        event, recorded = EventClient(harness.platform, harness.event), harness.platform.recorded
+        received = {"link": recorded["holder_link"]}
+        assert (await event.cancel_as_attendee(received, seat=recorded["donation"])).is_client_error
         assert (await event.cancel_as_attendee(received)).is_success
         await settle()
         page = words((await harness.platform.public.get(f"/r/{received['link']}")).text)
@@ -257,14 +255,18 @@ async def test_cancellation_mail_announces_no_refund_of_a_donation():
         assert "about a refund" in sent["bob"] and "refund" not in sent["ada"]
 
 
-@pytest.mark.parametrize("rules", [15, 16])
-async def test_previous_holder_awaits_no_decision_about_a_donation(rules):
-    async with event_with_mail(rules_version=rules, **GALA) as harness:
+@pytest.mark.parametrize("snapshot", ["", "transfers/donation-and-ticket"])
+async def test_previous_holder_awaits_no_decision_about_a_donation(snapshot):
+    """In the snapshot, rules 15 have left the donation in the transferred order."""
+    async with recorded_event_with_mail(snapshot) if snapshot else event_with_mail(**GALA) as harness:
         event = EventClient(harness.platform, harness.event)
-        order = await buy(event, TICKET, GIFT)
-        contact = {"name": "Bob", "email": "bob@example.org"}
-        sent = await mails_after(harness, act(event, order, "transfer", contact=contact))
-        path = re.search(r"/r/\w+", sent["ada"])[0]
+        if snapshot:
+            path = harness.platform.recorded["giver_path"]
+        else:
+            order = await buy(event, TICKET, GIFT)
+            contact = {"name": "Bob", "email": "bob@example.org"}
+            sent = await mails_after(harness, act(event, order, "transfer", contact=contact))
+            path = re.search(r"/r/\w+", sent["ada"])[0]
         await event.call("POST", "/cancel")
         await settle()
         assert "yet to decide" in (await harness.platform.public.get(path)).text
@@ -273,12 +275,9 @@ async def test_previous_holder_awaits_no_decision_about_a_donation(rules):
         assert "yet to decide" not in (await harness.platform.public.get(path)).text
 
 
-@pytest.mark.parametrize(
-    ("rules", "slot", "is_used"),
-    [(14, "lunch/1", True), (14, "lunch/2", False), (14, "dinner/1", False), (13, "lunch/1", False)],
-)
-async def test_a_slot_that_was_scanned_early_is_neither_swapped_nor_refunded(rules, slot, is_used):
-    async with running_console(rules_version=rules) as (platform, _, _sign_in):
+@pytest.mark.parametrize(("slot", "is_used"), [("lunch/1", True), ("lunch/2", False), ("dinner/1", False)])
+async def test_a_slot_that_was_scanned_early_is_neither_swapped_nor_refunded(slot, is_used):
+    async with running_console() as (platform, _, _sign_in):
         event = await open_event_client(platform, GALA, programme=[LUNCH, DINNER])
         order = await buy(event, ticket_with("lunch/2", "lunch/1", "dinner/1"))
         assert (await event.scan(order, list="lunch")).is_success
@@ -331,15 +330,6 @@ async def test_cancelling_a_series_asks_whether_donations_are_refunded(choice, r
         assert ("will be refunded" in sent["bob@example.org"]) == (choice == "1")
         await platform.public.post(f"/r/{order['link']}/money-back", data={"key": new_idempotency_key()})
         assert await owed_minor(event, order) == (refund_minor or 4000)
-
-
-async def test_donations_of_a_series_cannot_be_kept_under_earlier_rules():
-    async with running_console(rules_version=13) as (platform, _, _sign_in):
-        event = await open_event_client(platform, GALA)
-        series = await create_weekly_series(platform, event=event.id, rule="FREQ=WEEKLY;COUNT=2")
-        body = {"event": event.id, "what": "cancel", "refund": True, "keep_donations": True}
-        response = await platform.organizer.post(f"/v1/series/{series}/changes", json=body)
-        assert response.json()["type"].endswith("upgrade_in_progress")
 
 
 @pytest.mark.parametrize(("revalidates", "news"), [(True, "valid for the new time"), (False, "stay used")])

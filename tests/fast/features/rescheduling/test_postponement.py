@@ -17,7 +17,6 @@ from tests.support.rescheduling import (
     settle,
 )
 from tests.support.slots import programme_item
-from veltrix.domain.rules_versions import Fix
 
 POSTPONED = "Postponed, new date to follow"
 NEW_START = "2032-06-05T19:00"
@@ -142,11 +141,9 @@ async def test_code_does_not_expire_while_the_event_has_no_date():
         assert (await event.order(access_code="MEMBERS"))["status"] == "confirmed"
 
 
-@pytest.mark.parametrize("rules", [Fix.UNKNOWN_TIMES.since, Fix.POSTPONEMENT.since])
-async def test_slots_are_swapped_and_offered_to_the_waitlist_after_the_old_date(rules):
+async def test_slots_are_swapped_and_offered_to_the_waitlist_after_the_old_date():
     programme = [programme_item("visit", "19:00", "std", count=2)]
-    is_fixed = rules == Fix.UNKNOWN_TIMES.since
-    async with running_platform(rules_version=rules) as platform:
+    async with running_platform() as platform:
         event = await open_event_client(
             platform, programme=programme, waitlist={"size": 5, "promote_after_close": True}
         )
@@ -162,9 +159,9 @@ async def test_slots_are_swapped_and_offered_to_the_waitlist_after_the_old_date(
         response = await platform.public.post(
             f"/v1/registrations/{ada['link']}/move", json=swap, headers=headers
         )
-        assert response.is_success == is_fixed, response.text
+        assert response.is_success, response.text
         (await platform.organizer.post(f"/v1/registrations/{ada['id']}/cancel", json={})).raise_for_status()
-        assert (await event.read(bob))["status"] == ("confirmed" if is_fixed else "waitlisted")
+        assert (await event.read(bob))["status"] == "confirmed"
 
 
 async def test_other_dates_of_a_booking_mark_the_old_date():

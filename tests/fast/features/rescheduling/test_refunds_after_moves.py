@@ -2,7 +2,6 @@
 
 import pytest
 
-from tests.support.invoices.lost_vat import LOSING_RULES, update
 from tests.support.platform import new_idempotency_key, running_platform
 from tests.support.rescheduling import (
     PRICED_EVENT,
@@ -13,7 +12,6 @@ from tests.support.rescheduling import (
     open_event_client,
     settle,
 )
-from veltrix.domain.limits import NEWEST_RULES
 
 REFUNDABLE = PRICED_EVENT | {
     "returning": True,
@@ -43,17 +41,16 @@ async def refund_of(event, order):
     return (await event.cancel_as_attendee(order)).json()["registration"]["payment"].get("refund_minor", 0)
 
 
-@pytest.mark.parametrize(("rules", "refund_minor"), [(NEWEST_RULES, 2000), (LOSING_RULES, 0)])
-async def test_ticket_that_is_promoted_after_a_move_has_the_published_terms(rules, refund_minor):
+async def test_ticket_that_is_promoted_after_a_move_has_the_published_terms():
     scarce = {"pools": [{"key": "main", "capacity": 1}], "waitlist": {"size": 5}}
-    async with running_platform(rules_version=rules) as platform:
+    async with running_platform() as platform:
         event = await open_event_client(platform, REFUNDABLE | scarce)
         ada, bob = await event.buy("Ada"), await event.order("Bob")
         await move_after_the_deadline(event)
         assert await refund_of(event, ada) == 0
         await act(event, bob, "payments", amount_minor=2000)
         await event.call("PATCH", refund_steps=[{"hours": 336, "percent": 10}])
-        assert await refund_of(event, bob) == refund_minor
+        assert await refund_of(event, bob) == 2000
 
 
 @pytest.mark.parametrize("gets_date", [True, False])
@@ -133,12 +130,10 @@ async def test_automatic_offer_says_that_it_ends_at_the_start_and_does(method, p
 
 @pytest.mark.parametrize("is_manual", [True, False])
 async def test_manual_offer_and_one_from_before_the_update_stay(is_manual):
-    async with running_platform(rules_version=LOSING_RULES) as platform:
-        event = await open_event_client(platform)
-        await event.buy()
-        await move_clock_to_utc("2031-10-01T09:00")
-        offered = await event.call("POST", "/postpone", notify=True)
-        await update(platform)
+    """Rules 14 postponed an event with a paid order, and offered a full refund."""
+    async with running_platform(snapshot="rescheduling/refund-offer") as platform:
+        await settle()
+        event, offered = EventClient(platform, platform.recorded["event"]), platform.recorded
         if is_manual:
             offered = await event.call("PATCH", full_refund_until="2031-10-20T00:00:00Z")
         moved = await event.call("POST", "/reschedule", starts_at="2031-10-06T19:00")

@@ -170,25 +170,19 @@ async def test_slots_can_be_added_before_and_after_without_moving_existing_ones(
         assert "Visit (20:00 to 20:30) · Instead of Sat 4 Oct 2031, 19:30" in mails["ada"]
 
 
-@pytest.mark.parametrize("is_pinned", [False, True])
-async def test_ticket_stays_usable_if_rules_12_put_its_slot_after_the_event_end(is_pinned):
-    """Version 12 of the business rules allowed such slots. A pinned installation stays on that version."""
-    async with running_platform(rules_version=12) as platform:
-        event_client = await open_event_client(
-            platform, EVENING, programme=[programme_item("visit", "19:00", "std") | {"day": 2}]
-        )
-        order = await event_client.order(tickets=SECOND_VISIT)
-        links = platform.service.features.door_access.links
-        link = await links.get(
-            "acme", (await event_client.call("POST", "/doors", expires_at="2031-10-05T02:00:00Z"))["id"]
-        )
-        link.value.follows_event = None  # as release 0.9.0 stored the default expiry
-        await links.change(link, link.value)
-        await event_client.call("GET", "/doors")
-        if not is_pinned:
-            await platform.adopt_newest_rules()
-        await move_clock_to_utc("2031-10-05T17:30")
-        assert (await event_client.call("GET"))["status"] == ("ended" if is_pinned else "open")
+@pytest.mark.parametrize(
+    ("snapshot", "status"), [("slot-after-end", "open"), ("slot-after-end-ended", "ended")]
+)
+async def test_ticket_stays_usable_if_rules_12_put_its_slot_after_the_event_end(snapshot, status):
+    """The order's slot is on the next evening, and a helper link has the default expiry of release 0.9.0.
+
+    In the second snapshot, rules 12 have already ended the event.
+    """
+    async with running_platform(snapshot=f"rescheduling/{snapshot}") as platform:
+        await platform.wait_for_rules_adoption()
+        event_client, order = EventClient(platform, platform.recorded["event"]), platform.recorded["order"]
+        await move_clock_to_utc("2031-10-05T17:45")
+        assert (await event_client.call("GET"))["status"] == status
         assert "is over" not in (await platform.public.get(f"/r/{order['link']}")).text
         assert (await platform.public.get(f"/r/{order['link']}/tickets.pdf")).status_code == 200
         assert (await event_client.call("GET", "/doors"))["links"] and (

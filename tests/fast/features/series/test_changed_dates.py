@@ -28,7 +28,6 @@ from tests.support.series.series import (
     create_weekly_series,
     date_clients,
     fetch_dates,
-    platform_before_update,
     wait_for_series,
 )
 from tests.support.site.order_page import fetch_page_text, main_text
@@ -68,17 +67,13 @@ async def test_a_series_learns_of_a_cancellation_that_was_decided_late():
 
 
 async def test_the_update_refreshes_stale_dates_without_a_mail():
-    async with platform_before_update() as (platform, update):
-        series = await create_weekly_series(platform)
-        first, second, third, *_ = await date_clients(platform, series)
-        await third.order()
-        await first.call("POST", "/cancel")
-        await second.call("POST", "/postpone", notify=True)
-        await third.call("POST", "/reschedule", starts_at="2031-04-02T19:00")
-        await settle()
+    """Release 1.1.0 ignored that a first date was cancelled, a second postponed, and a booked third moved."""
+    async with running_platform(snapshot="series/stale-dates", deciding=False) as platform:
+        series = platform.recorded["series"]
         assert await outlook(platform, series) == (6, "2031-03-18T19:00")
         before = await notices_of(platform), series_mails(platform)
-        await update()
+        await platform.start_processing()
+        await settle()
         assert await outlook(platform, series) == (5, "2031-04-02T19:00")
         assert (await notices_of(platform), series_mails(platform)) == before
 

@@ -41,14 +41,12 @@ async def test_each_ticket_has_the_deadline_of_its_slot(slots, now, kept_minor):
         assert await kept_after_cancelling(platform, link) == kept_minor
 
 
-@pytest.mark.parametrize(("is_updated", "kept_minor"), [(False, 4000), (True, 0)])
-async def test_sold_tickets_get_the_later_deadline_with_the_new_rules(is_updated, kept_minor):
-    async with running_platform(rules_version=15) as platform:
-        link = await paid_court(platform, await open_club(platform), EVENING)
-        if is_updated:
-            await platform.adopt_newest_rules()
+async def test_sold_tickets_get_the_later_deadline_with_the_new_rules():
+    """Rules 15, whose deadlines counted from the event's start, sold a court for the evening."""
+    async with running_platform(snapshot="series/paid-court") as platform:
+        await platform.wait_for_rules_adoption()
         advance_clock_to(platform, DAY_BEFORE)
-        assert await kept_after_cancelling(platform, link) == kept_minor
+        assert await kept_after_cancelling(platform, platform.recorded["link"]) == 0
 
 
 async def test_cancellation_deadline_counts_from_the_slot():
@@ -145,14 +143,3 @@ async def test_pages_name_the_deadline_of_the_slot():
         order_page = (await platform.public.get(f"/r/{link}/cancel")).text
         assert "refund period is over" not in order_page
         assert "Full refund until" in order_page
-
-
-async def test_pages_name_the_events_deadline_while_the_rules_are_pinned():
-    async with running_platform(rules_version=15) as platform:
-        event = await open_club(platform)
-        link = await paid_court(platform, event, EVENING)
-        advance_clock_to(platform, DAY_BEFORE)
-        for path in f"/e/{event}", f"/r/{link}", f"/r/{link}/cancel":
-            page = await platform.public.get(path)
-            assert page.is_success and "Full refund" not in page.text
-        assert "refund period is over" in page.text

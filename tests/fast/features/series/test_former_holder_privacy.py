@@ -72,15 +72,3 @@ async def test_giver_sees_the_date_that_the_givers_money_pays_for(whole):
         giver_link, _, recipient_id = await give_away_and_cancel_date(platform, provider, events[0], whole)
         await submit_date_change(platform, await link_of(platform, recipient_id), events[1])
         assert re.search(r"25\sMar", await fetch_page_text(platform, f"/r/{giver_link}"))
-
-
-async def test_rules_12_still_charge_the_refunded_giver(whole):
-    async with online_shop(rules_version=12) as (platform, provider, _):
-        _, events = await create_rebookable_series(platform, **PAID_ONLINE)
-        giver_link, payment, recipient_id = await give_away_and_cancel_date(
-            platform, provider, events[0], whole
-        )
-        await platform.organizer.post(f"/v1/registrations/{recipient_id}/money-returns", json={})
-        await wait_for_recorded_refund(platform, provider, payment, 2500)
-        await submit_date_change(platform, await link_of(platform, recipient_id), events[1])
-        assert "€25 to pay" in await fetch_page_text(platform, f"/r/{giver_link}")

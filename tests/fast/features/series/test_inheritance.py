@@ -306,28 +306,28 @@ async def test_the_api_opens_no_edited_draft_by_default():
 
 
 @pytest.mark.parametrize(
-    ("moves", "rules_version"),
-    [
-        ({"b": ["04-15"]}, 15),
-        ({"b": ["04-15", "04-22"]}, 16),
-        ({"a": ["04-15"], "c": ["03-18", "04-01"]}, 16),
-    ],
+    "moves", [None, {"b": ["04-15", "04-22"]}, {"a": ["04-15"], "c": ["03-18", "04-01"]}]
 )
-async def test_a_duplicate_of_a_course_has_the_planned_rhythm(moves, rules_version):
+async def test_a_duplicate_of_a_course_has_the_planned_rhythm(moves):
+    """Without `moves`, the course is a snapshot in which rules 15 moved day b and kept no planned start."""
+
     def period(day, ends="21:00"):
         return {"starts_at": f"2031-{day}T19:00", "ends_at": f"2031-{day}T{ends}"}
 
-    async with running_console(rules_version=rules_version) as (platform, _, sign_in):
-        days = [
-            {"key": key} | period(day)
-            for key, day in zip("abcd", ("03-18", "03-25", "04-01", "04-08"), strict=True)
-        ]
-        course = await open_event_client(
-            platform, starts_at=days[0]["starts_at"], ends_at=days[-1]["ends_at"], days=days
-        )
-        for key, targets in moves.items():
-            for target in targets:
-                await course.call("POST", f"/days/{key}/move", **period(target, "22:00"))
+    async with running_console(snapshot="" if moves else "series/moved-day") as (platform, _, sign_in):
+        if moves:
+            days = [
+                {"key": key} | period(day)
+                for key, day in zip("abcd", ("03-18", "03-25", "04-01", "04-08"), strict=True)
+            ]
+            course = await open_event_client(
+                platform, starts_at=days[0]["starts_at"], ends_at=days[-1]["ends_at"], days=days
+            )
+            for key, targets in moves.items():
+                for target in targets:
+                    await course.call("POST", f"/days/{key}/move", **period(target, "22:00"))
+        else:
+            course = EventClient(platform, platform.recorded["event"])
         browser = await sign_in()
         await browser.send(
             form_of(await browser.open(f"{course.console}/copy")) | {"begins": "2031-09-02T19:00"}

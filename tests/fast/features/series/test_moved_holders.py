@@ -52,15 +52,6 @@ async def test_a_transferred_seat_of_a_table_stays_with_its_holder(index):
         assert admitted["attendee"]["name"] == "Bo"
 
 
-async def test_rules_13_still_move_a_table_with_a_transferred_seat():
-    async with running_platform(rules_version=13) as platform:
-        _, events = await priced_series(platform, **TABLES)
-        link = await paid_order(platform, events[0])
-        await pass_on(platform, link, 2)
-        moved = accepted(await post_as_holder(platform, link, "other-dates", event=events[1]))
-        assert (await fetch_registration(platform, moved["link"]))["seats"][2]["attendee"]["name"] == "Bo"
-
-
 async def test_a_transfer_during_the_change_of_date_keeps_the_old_date(monkeypatch):
     register = Replacements.register
     async with running_platform() as platform:

@@ -28,8 +28,7 @@ from tests.support.series.priced_series import (
 )
 from tests.support.series.processes import IN_REQUEST, Process, simulate
 from tests.support.site.order_page import main_text
-from veltrix.domain.limits import NEWEST_RULES
-from veltrix.features.series.rebooking.job import RebookingJob
+from veltrix.domain import limits
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 HALF_PRICE_CODE = {"code": "HALF", "discount": {"percent": 50}}
@@ -217,44 +216,32 @@ async def test_only_staff_can_move_to_a_pricier_unopened_closed_or_already_booke
         assert (await fetch_registration(platform, link))["payment"]["total_minor"] == 4000
 
 
-@pytest.mark.parametrize("rules", [12, NEWEST_RULES])
-async def test_early_bird_tickets_move_to_the_next_price_step(rules):
-    """The tickets keep their price and quantity discount. Rules version 12 does not offer such a date."""
-    async with running_platform(rules_version=rules) as platform:
+async def test_early_bird_tickets_move_to_the_next_price_step():
+    """The tickets keep their price and quantity discount."""
+    async with running_platform() as platform:
         discount = {"min_tickets": 2, "percent": 50, "categories": ["early"]}
         _, events = await priced_series(platform, quantity_discounts=[discount], **EARLY_BIRD)
         await paid_order(platform, events[1], "Bo", 1, "early")
         link = await paid_order(platform, events[0], "Ada", 2, "early")
         offers = accepted(await platform.public.get(f"/v1/registrations/{link}/other-dates"))["items"]
-        assert offers[0]["event"] == events[2 if rules == 12 else 1]
+        assert offers[0]["event"] == events[1]
         link = await move(platform, link, offers[0]["event"])
         assert (await fetch_registration(platform, link))["payment"]["total_minor"] == 4500
         assert await cancel_tickets_in_turn(platform, link, [0]) == [(1500, 3000)]
 
 
-@pytest.mark.parametrize("step", ["_hold_seats", "_plan_departure", "_leave", "_join"])
-async def test_a_change_that_began_under_rules_12_finishes_after_the_update(monkeypatch, step):
-    """The newest rules are adopted just before this step, and the order keeps its terms."""
-    run_step = getattr(RebookingJob, step)
-    async with running_platform(rules_version=12) as platform:
-        _, events = await priced_series(platform)
-        link = await paid_order(platform, events[0])
-        await change_event(platform, events[1], refund_steps=[{"hours": 24, "percent": 50}])
-
-        async def adopt_rules_then_run_step(*arguments):
-            await platform.adopt_newest_rules()
-            return await run_step(*arguments)
-
-        monkeypatch.setattr(RebookingJob, step, adopt_rules_then_run_step)
-        assert await cancel_tickets_in_turn(platform, await move(platform, link, events[1]), [0]) == [
-            (4000, 0)
-        ]
+@pytest.mark.parametrize("step", ["hold-seats", "plan-departure", "leave", "join"])
+async def test_a_change_that_began_under_rules_12_finishes_after_the_update(step):
+    """The job stopped just before this step. The order keeps its terms, although the target refunds half."""
+    async with running_platform(snapshot=f"rebooking/before-{step}") as platform:
+        link, target = platform.recorded["link"], platform.recorded["target"]
+        await asyncio.sleep(limits.JOB_LEASE_S)
+        assert await cancel_tickets_in_turn(platform, await move(platform, link, target), [0]) == [(4000, 0)]
         assert (await fetch_registration(platform, link))["status"] == "cancelled"
 
 
 @pytest.mark.parametrize("seed", seeds(quick=1, full=4))
-@pytest.mark.parametrize("rules", [12, NEWEST_RULES])
-def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
+def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(seed):
     """The process is killed after each of its writes in turn. Two tickets are never valid together."""
     intermediate_states = {("confirmed", "held"), ("cancelled", "held")}
 
@@ -294,7 +281,7 @@ def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
             assert (payment["total_minor"], payment["paid_minor"]) == (2000, 2000)
         pytest.fail("the request never ends")
 
-    simulate(scenario, seed, rules)
+    simulate(scenario, seed)
 
 
 def test_an_online_booking_with_two_orders_on_one_date_is_refunded_in_full():

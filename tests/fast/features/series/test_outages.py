@@ -18,7 +18,6 @@ from tests.support.series.bookings import book, booking_body, open_dates, paid_d
 from tests.support.series.processes import simulate
 from tests.support.series.series import fetch_dates
 from veltrix.domain.commands import ConfirmHold
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.features.series.passes.visits import PassVisits
 from veltrix.foundation.jobs.system_commands import SystemCommands
 from veltrix.foundation.records.bookings import BookingStage
@@ -27,7 +26,6 @@ from veltrix.ports.errors import Unavailable
 pytestmark = pytest.mark.extended
 
 with_processing_and_log_outage = pytest.mark.parametrize("part", ["processing", "log"])
-with_legacy_and_newest_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 RECOVERY_S = 120
 
 
@@ -158,11 +156,10 @@ def test_a_booking_of_release_0_7_0_is_finished(stage, delayed_holds, taken):
         assert await simulation.taken(events) == [taken] * 3
         assert await booking_stages(platform) == {BookingStage.CONFIRMED if taken else BookingStage.RELEASED}
 
-    simulate(scenario, rules_version=10)
+    simulate(scenario)
 
 
-@with_legacy_and_newest_rules
-def test_a_hold_that_expires_before_its_confirmation_leaves_no_half_booking(monkeypatch, rules):
+def test_a_hold_that_expires_before_its_confirmation_leaves_no_half_booking(monkeypatch):
     """The occurrence that was confirmed is cancelled again, and no confirmation is mailed."""
 
     async def scenario(simulation):
@@ -184,12 +181,11 @@ def test_a_hold_that_expires_before_its_confirmation_leaves_no_half_booking(monk
         assert await booking_stages(platform) == {BookingStage.RELEASED}
         assert mails(platform) == []
 
-    simulate(scenario, rules_version=rules)
+    simulate(scenario)
 
 
-@with_legacy_and_newest_rules
 @with_processing_and_log_outage
-def test_a_booking_that_is_paid_online_during_an_outage_keeps_its_seats(part, rules):
+def test_a_booking_that_is_paid_online_during_an_outage_keeps_its_seats(part):
     """The holds last only 30 minutes, and every date has a waitlist."""
 
     async def scenario(simulation):
@@ -208,7 +204,7 @@ def test_a_booking_that_is_paid_online_during_an_outage_keeps_its_seats(part, ru
         assert [page.refunded_minor for page in simulation.provider.pages.values()] == [0]
         assert mails(platform)[-1][1]["subject"].startswith("You are registered")
 
-    simulate(scenario, rules_version=rules)
+    simulate(scenario)
 
 
 def test_a_visit_is_booked_after_a_kill_at_any_step():

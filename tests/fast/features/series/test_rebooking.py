@@ -25,6 +25,7 @@ from tests.support.series.date_changes import (
     notice_kinds,
     submit_date_change,
 )
+from tests.support.series.legacy_rebooking import rebook_with_legacy_job
 from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 from veltrix.domain import limits
 from veltrix.features.series.rebooking import offers
@@ -262,9 +263,10 @@ async def test_rebooking_is_refused_when_too_late_or_disabled(reason):
         assert (await fetch_registration(platform, link))["status"] == "confirmed"
 
 
-async def test_rules_10_cancel_and_reissue_the_invoice_on_rebooking(monkeypatch):
+async def test_the_legacy_job_cancels_and_reissues_the_invoice(monkeypatch):
     """The new invoice names the same buyer, even if the buyer's address is incomplete."""
-    async with running_platform(rules_version=10) as platform:
+    rebook_with_legacy_job(monkeypatch)
+    async with running_platform() as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         ticket_types = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
         _, events = await create_rebookable_series(platform, categories=ticket_types, **TRANSFER_PAYMENT)
@@ -333,25 +335,4 @@ async def test_page_explains_that_no_date_has_the_same_price():
             ).is_success
         page = (await platform.public.get(f"/r/{link}/date")).text
         assert "at the same price" in page
-        assert f'/{series}?lang=en">Other dates' in page
-
-
-async def test_page_of_a_cancelled_date_says_when_rebooking_is_impossible():
-    """Rules version 10 cannot move the tickets that remain after a transfer."""
-    async with running_platform(rules_version=10) as platform:
-        series, events = await create_rebookable_series(platform, passing_on=True)
-        created = (
-            await platform.register(events[0], order_body("Ada") | {"seats": [{"category": "std"}] * 2})
-        ).json()
-        ticket_number = created["registration"]["seats"][1]["number"]
-        offer = await platform.public.post(
-            f"/v1/registrations/{created['link']}/offers", json={"seat": ticket_number}
-        )
-        accepted = await platform.public.post(
-            f"/v1/offers/{offer.json()['offer']}/accept", json={"contact": order_body("Bo")["contact"]}
-        )
-        assert accepted.is_success, accepted.text
-        assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
-        page = (await platform.public.get(f"/r/{created['link']}")).text
-        assert "The date of this order can’t be changed." in page
         assert f'/{series}?lang=en">Other dates' in page

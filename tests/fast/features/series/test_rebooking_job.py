@@ -21,11 +21,11 @@ from tests.support.series.date_changes import (
     notice_kinds,
     submit_date_change,
 )
+from tests.support.series.legacy_rebooking import rebook_with_legacy_job
 from tests.support.series.processes import simulate
 from veltrix.domain import limits
 from veltrix.domain.commands import JoinOccurrence
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.features.series.occurrence_generator import series_api_key
 from veltrix.features.series.rebooking.job import RebookingJob, RebookingParams
 from veltrix.features.series.rebooking.replacement import Replacements
@@ -37,7 +37,15 @@ from veltrix.ops.restoring.bookings import recover_bookings
 from veltrix.ops.restoring.session import RestoreSession
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
-with_legacy_and_newest_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
+with_both_jobs = pytest.mark.usefixtures("either_job")
+
+
+@pytest.fixture(params=["current", "legacy"])
+def either_job(request, monkeypatch):
+    if request.param == "legacy":
+        rebook_with_legacy_job(monkeypatch)
+
+
 PRICED = TRANSFER_PAYMENT | {"categories": EVENT["categories"], "returning": True}
 BOB = {"contact": order_body("Bob")["contact"]}
 
@@ -92,9 +100,9 @@ async def test_fee_or_undecided_refund_stays_with_the_old_registration(steps, fe
         assert await status_and_amounts(platform, new_link) == ("confirmed", 2500, 2500)
 
 
-@with_legacy_and_newest_rules
-async def test_payments_with_and_without_a_reference_are_both_moved(rules):
-    async with running_platform(rules_version=rules) as platform:
+@with_both_jobs
+async def test_payments_with_and_without_a_reference_are_both_moved():
+    async with running_platform() as platform:
         _, events = await create_rebookable_series(platform, **PRICED)
         created = (await platform.register(events[0], order_body("Ada", payment="at_door"))).json()
         for payment in (
@@ -124,12 +132,12 @@ async def test_a_change_before_leaving_ends_the_job_without_a_trace(monkeypatch,
         assert (await rebook(platform, link, events[1])).is_success
 
 
-@with_legacy_and_newest_rules
+@with_both_jobs
 @pytest.mark.parametrize("body", [{}, {"seat": 1}])
-async def test_a_cancellation_before_the_new_seats_are_held_ends_the_job(monkeypatch, rules, body):
+async def test_a_cancellation_before_the_new_seats_are_held_ends_the_job(monkeypatch, body):
     """Nothing is left to rebook, so no seat is taken."""
     register = Replacements.register
-    async with running_platform(rules_version=rules) as platform:
+    async with running_platform() as platform:
         link, path, events = await create_paid_order(platform)
 
         async def cancel_first(self, context, old, *arguments, **options):
@@ -247,9 +255,10 @@ async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
         assert await status_and_amounts(platform, new_link) == ("confirmed", 2500, 2500)
 
 
-async def test_under_rules_10_a_ticket_that_is_transferred_after_its_money_has_left_is_cancelled(monkeypatch):
+async def test_the_legacy_job_cancels_a_ticket_that_is_transferred_after_its_money_has_left(monkeypatch):
     """The ticket has already been recreated at the new occurrence."""
-    async with running_platform(rules_version=10) as platform:
+    rebook_with_legacy_job(monkeypatch)
+    async with running_platform() as platform:
         link, path, events = await create_paid_order(platform, ticket_count=2)
         move = BegunRebookingJob._move_payments
 
@@ -280,11 +289,11 @@ async def test_money_in_a_refund_file_does_not_pay_for_another_occurrence():
         assert await status_and_amounts(platform, new_link) == ("held", 2500, 0)
 
 
-@with_legacy_and_newest_rules
+@with_both_jobs
 @pytest.mark.parametrize("terms", [{}, PRICED], ids=["free", "priced"])
-async def test_a_new_holder_who_rebooks_is_no_part_of_the_booking(rules, terms):
+async def test_a_new_holder_who_rebooks_is_no_part_of_the_booking(terms):
     """Buyer and new holder cannot see each other's links. The buyer's own rebooking stays in the booking."""
-    async with running_platform(rules_version=rules) as platform:
+    async with running_platform() as platform:
         _, events = await create_rebookable_series(platform, **terms)
         booked = (await book(platform, booking_body(events[:3], payment="at_door"))).json()
         kept, moving, transferred = (occurrence["link"] for occurrence in booked["dates"])
@@ -299,10 +308,10 @@ async def test_a_new_holder_who_rebooks_is_no_part_of_the_booking(rules, terms):
             assert [occurrence["link"] for occurrence in listed] == expected
 
 
-@with_legacy_and_newest_rules
+@with_both_jobs
 @pytest.mark.parametrize("whole", [False, True])
-async def test_a_new_holder_who_rebooks_does_not_get_the_buyers_invoice(rules, whole):
-    async with running_platform(rules_version=rules) as platform:
+async def test_a_new_holder_who_rebooks_does_not_get_the_buyers_invoice(whole):
+    async with running_platform() as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         _, path, events = await create_paid_order(
             platform, invoice={"name": "Example Engines Ltd", "city": "London"}
@@ -316,8 +325,7 @@ async def test_a_new_holder_who_rebooks_does_not_get_the_buyers_invoice(rules, w
         assert (await platform.public.get(f"/v1/registrations/{new_link}/invoices")).json()["items"] == []
 
 
-@with_legacy_and_newest_rules
-def test_concurrent_retry_by_api_or_form_returns_the_same_registration(rules):
+def test_concurrent_retry_by_api_or_form_returns_the_same_registration():
 
     async def scenario(simulation):
         platform = simulation.platform
@@ -334,7 +342,7 @@ def test_concurrent_retry_by_api_or_form_returns_the_same_registration(rules):
             assert form.headers["location"].startswith(f"/r/{repeated.json()['link']}")
         assert await simulation.taken(events[:2]) == [0, 11]
 
-    simulate(scenario, rules_version=rules)
+    simulate(scenario)
 
 
 async def test_resubmitted_form_does_not_reveal_the_next_holders_link():

@@ -214,18 +214,8 @@ async def test_a_first_date_that_is_an_exception_is_not_sold(is_booked):
         assert listed == [("closed", 1, True)] * is_booked + [("open", 0, False)] * 2
 
 
-@pytest.mark.parametrize(("rules_version", "is_accepted"), [(10, False), (11, True)])
-async def test_new_recurrence_patterns_are_refused_until_the_upgrade_completes(
-    monkeypatch, rules_version, is_accepted
-):
-    """Under version 10 of the decision rules, release 0.7.0 may still run.
-
-    It would not create these dates, and might delete them.
-    """
-    monkeypatch.setattr(
-        "veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0.2 if rules_version == 10 else 30
-    )
-    async with running_platform(rules_version=rules_version) as platform:
+async def test_a_series_is_created_with_and_changed_to_rare_patterns():
+    async with running_platform() as platform:
         series = await create_weekly_series(platform, rule="FREQ=MONTHLY;BYDAY=TU;BYSETPOS=1,3;COUNT=2")
         for rule in ("YEARLY;BYMONTH=3", "MONTHLY;INTERVAL=12", "MONTHLY;BYMONTHDAY=28,29;BYSETPOS=-1"):
             body = {"rule": f"FREQ={rule};COUNT=2"}
@@ -233,5 +223,4 @@ async def test_new_recurrence_patterns_are_refused_until_the_upgrade_completes(
             created = await platform.organizer.post(
                 "/v1/series", json=body | {"event": await platform.open_event()}
             )
-            for response in (changed, created):
-                assert (response.is_success, "upgrade_in" in response.text) == (is_accepted, not is_accepted)
+            assert changed.is_success and created.is_success

@@ -13,7 +13,6 @@ from html import unescape
 import httpx
 import pytest
 
-from tests.support.invoices.lost_vat import LOSING_RULES
 from tests.support.outages import in_simulated_time
 from tests.support.tasks import causes
 from tests.support.tasks.organization import (
@@ -24,7 +23,6 @@ from tests.support.tasks.organization import (
     tasks_of_kind,
     webhook_tasks,
 )
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.features.tasks.kinds import TaskKind
 
 pytestmark = pytest.mark.extended
@@ -33,9 +31,13 @@ NEVER_NOTIFIED = {"postponed", "practice", "test_account"}
 """Tasks about test payments, which are listed but cause neither a webhook nor a mail."""
 NOT_MAILED = {"mail_not_set_up", "mail_failing", "mail_deferred"}
 """Tasks about mail delivery itself, which cause a webhook but no mail."""
-EARLIER_RULES = dict.fromkeys(["repaired_vat", "wrong_invoices", "lost_addresses"], LOSING_RULES) | {
-    "unseen_consents": 15
+SNAPSHOTS = {
+    "repaired_vat": "tasks/lost-vat",
+    "wrong_invoices": "tasks/lost-vat",
+    "lost_addresses": "tasks/lost-address",
+    "unseen_consents": "tasks/unseen-consents",
 }
+"""The tasks that only the data of an earlier release can cause."""
 """The rules version under which a cause begins, if it includes an update."""
 
 
@@ -43,10 +45,10 @@ EARLIER_RULES = dict.fromkeys(["repaired_vat", "wrong_invoices", "lost_addresses
 @in_simulated_time
 async def test_a_task_is_listed_and_notified_once_and_ends_with_its_cause(kind):
     """Two processes review the tasks, and one of them dies between the webhook and the mail."""
-    async with running_organization(rules_version=EARLIER_RULES.get(kind, NEWEST_RULES)) as organization:
+    async with running_organization(SNAPSHOTS.get(kind, "")) as organization:
         # `add_actions` queues the webhook, so only a task that is notified causes the crash.
         crashes = crash_once(organization.platform.notification_settings, "add_actions", after=True)
-        assert not await tasks_of_kind(organization, kind)
+        assert kind in SNAPSHOTS or not await tasks_of_kind(organization, kind)
         cause = getattr(causes, kind)(organization)
         await anext(cause)
         await organization.settle()

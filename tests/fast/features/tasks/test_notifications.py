@@ -98,10 +98,8 @@ async def test_a_crash_around_the_mail_neither_loses_nor_repeats_it(crashes_afte
 @pytest.mark.parametrize("has_snapshot", [False, True])
 @in_simulated_time
 async def test_task_that_arose_before_the_process_started_is_found(has_snapshot):
-    """This simulates an unfinished upgrade: the business rules are still at version 11, which has no chat
-    webhooks, and the owner's profile has no notification preferences yet.
-    """
-    async with restorable_shop(rules_version=11, needs_approval=True) as shop:
+    """The owner's profile has no notification preferences yet."""
+    async with restorable_shop(needs_approval=True) as shop:
         if has_snapshot:
             assert await tasks_of_kind(shop, "applications") == []
         await register(shop, shop.event)
@@ -119,8 +117,6 @@ async def test_task_that_arose_before_the_process_started_is_found(has_snapshot)
         await owner.open("/console/account/notifications")
         await owner.send({"tasks": "1"})
         assert "daily summary" not in await owner.open("/console")
-        chat = {"url": "https://chat.example.org/hook", "format": "slack"}
-        assert "upgrade" in (await shop.platform.organizer.post("/v1/endpoints", json=chat)).text
 
 
 @in_simulated_time

@@ -66,16 +66,14 @@ async def make_filled_cache(value):
     return cache, store, clock
 
 
-@pytest.mark.parametrize("began_before_adoption", [False, True])
-def test_the_first_concurrent_requests_get_the_current_rules(began_before_adoption):
-    """Under a stale rules version, the friend's ticket would lack its own encrypted personal data."""
+def test_the_first_concurrent_requests_succeed_with_a_stale_rules_version():
+    """A process that started before the adoption believes that the partition has no rules yet."""
 
     async def scenario(simulation):
         event = await simulation.platform.open_event(pools=[{"key": "main", "capacity": 24}])
         process = await simulation.start_process()
-        if began_before_adoption:
-            for progress in process.service.foundation.submitter.gateway.progress:
-                progress.rules_version = 1
+        for progress in process.service.foundation.submitter.gateway.progress:
+            progress.rules_version = 0
 
         async def register(number):
             body = order_body(f"P{number}")

@@ -22,6 +22,7 @@ from tests.support.payments.shop import ONLINE_PAYMENT, send_payment_webhook, st
 from tests.support.platform import new_idempotency_key, order_body
 from tests.support.series.bookings import book, booking_body
 from tests.support.series.date_changes import fetch_registration
+from tests.support.series.legacy_rebooking import LEGACY_JOB_KIND, rebook_with_legacy_job
 from tests.support.series.passes import OFFER, create_pass_sale
 from tests.support.series.series import create_weekly_series, fetch_dates
 from tests.support.slots import MUSEUM, slot_order_body
@@ -277,22 +278,22 @@ CASES_BY_JOB_KIND = {
     "series-card": pass_offer_case,
     "series-card-likeness": pass_sync_case,
     "series-change": series_change_case,
-    "series-date": rebooking_case,
+    LEGACY_JOB_KIND: rebooking_case,
     "series-rebooking": rebooking_case,
 }
 
 
 @pytest.mark.parametrize("name", CASES_BY_JOB_KIND)
 @in_simulated_time
-async def test_every_kind_of_job_outlasts_an_outage(name):
+async def test_every_kind_of_job_outlasts_an_outage(name, monkeypatch):
     """Command processing stops when the job starts.
 
     The job's last step also fails, which covers jobs that send no commands. The import's outage lasts longer
     than its upload is normally kept.
     """
-    # "series-date" is the rebooking job that is used up to version 10 of the business rules.
-    rules_version = 10 if name == "series-date" else limits.NEWEST_RULES
-    async with simulated_platform(rules_version=rules_version) as platform:
+    if name == LEGACY_JOB_KIND:
+        rebook_with_legacy_job(monkeypatch)
+    async with simulated_platform() as platform:
         jobs = platform.service.jobs
         case = CASES_BY_JOB_KIND[name](platform)
         job_ids = []

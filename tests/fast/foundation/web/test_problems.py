@@ -37,6 +37,7 @@ from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.site.camp import CAMP, PDF
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.features.invitations.store import Invitation
 from veltrix.features.messaging.message_schemas import Message, MessageIn, MessageStatus
@@ -332,11 +333,12 @@ async def too_many_sign_ups(platform):
 
 
 async def upgrade_in_progress(platform):
-    async with running_platform(rules_version=3) as pinned:
-        pinned.organizer.headers["accept-language"] = platform.organizer.headers["accept-language"]
+    """The partition of a new installation has not adopted any rules yet."""
+    async with running_platform(deciding=False) as new:
+        new.organizer.headers["accept-language"] = platform.organizer.headers["accept-language"]
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr("veltrix.foundation.commands.gateway.RULES_ADOPTION_WAIT_S", 0)
-            return await post(pinned.organizer, "/v1/events", **EVENT, payment={"at_door": True})
+            return await post(new.organizer, "/v1/events", **EVENT)
 
 
 async def already_registered(platform):
@@ -1036,7 +1038,7 @@ async def test_refusal_without_a_trigger_still_maps_to_a_problem(code):
             offset=1,
             outcome=Outcome.REFUSED,
             log_time_ms=0,
-            rules_version=1,
+            rules_version=NEWEST_RULES,
             refusal=Refusal(code),
         )
         request = anonymous_request()
@@ -1050,7 +1052,7 @@ async def test_refusal_without_a_trigger_still_maps_to_a_problem(code):
 async def test_quarantined_command_raises_a_problem():
     async with running_platform() as platform:
         decision = Decision(
-            partition=0, offset=1, outcome=Outcome.QUARANTINED, log_time_ms=0, rules_version=1
+            partition=0, offset=1, outcome=Outcome.QUARANTINED, log_time_ms=0, rules_version=NEWEST_RULES
         )
         request = anonymous_request()
         with pytest.raises(Problem, match="quarantined"):

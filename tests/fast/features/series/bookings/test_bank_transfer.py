@@ -14,7 +14,7 @@ from tests.support.console.browsing import mails, running_console
 from tests.support.invoices.business import sheets_of_month, text_of_pdf
 from tests.support.payments.shop import eventually
 from tests.support.platform import new_idempotency_key, running_platform
-from tests.support.series.bookings import book, booking_body, open_dates
+from tests.support.series.bookings import book, booking_body
 from tests.support.series.course_transfers import (
     ACCOUNT,
     book_course_by_transfer,
@@ -22,7 +22,7 @@ from tests.support.series.course_transfers import (
     reference_on,
 )
 from tests.support.series.courses import create_course_series
-from tests.support.series.priced_dates import PRICED, TIMES, balances
+from tests.support.series.priced_dates import TIMES, balances
 from tests.support.site.order_page import amounts_by_kind
 from veltrix.domain import limits
 from veltrix.domain.events.local_times import instant_ms
@@ -242,15 +242,6 @@ async def test_console_reminds_of_and_records_the_course_total():
             "payment"
         ]
         assert [(item["source"], item["amount_minor"]) for item in last["money"]] == [("transfer", 2500)]
-
-
-async def test_rules_12_refuse_one_transfer_for_individually_sold_dates():
-    """Under version 12 of the decision rules, the dates would be confirmed before they are paid."""
-    async with running_platform(rules_version=12) as platform:
-        refused = await book(
-            platform, booking_body(await open_dates(platform, [3, 3], **PRICED), payment="transfer")
-        )
-        assert refused.json()["type"].endswith("dates_refused")
 
 
 async def test_course_without_a_usable_payment_method_has_no_booking_button():

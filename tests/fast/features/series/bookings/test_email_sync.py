@@ -70,19 +70,15 @@ async def reachable_ids(platform, link):
     return [date["registration"] for date in dates]
 
 
-@pytest.mark.parametrize(("rules_version", "visible_invoices"), [(8, []), (9, [(False, 2500)])])
-async def test_invoice_stays_visible_after_a_correction_but_not_after_a_transfer(
-    rules_version, visible_invoices
-):
-    """Rules version 8 also hid the invoice after a correction."""
-    async with running_platform(rules_version=rules_version) as platform:
+async def test_invoice_stays_visible_after_a_correction_but_not_after_a_transfer():
+    async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         created = await platform.register(
             await platform.open_event(**PRICED), order_body(payment="at_door", invoice={})
         )
         registration_id = created.json()["registration"]["id"]
-        assert await invoices(platform, await correct_email(platform, registration_id)) == visible_invoices
+        assert await invoices(platform, await correct_email(platform, registration_id)) == [(False, 2500)]
         assert await invoices(platform, await transfer_to_bo(platform, registration_id)) == []
         assert await invoices(platform, await correct_email(platform, registration_id)) == []
 

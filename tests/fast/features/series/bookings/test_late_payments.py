@@ -19,14 +19,12 @@ from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.series.priced_dates import PRICED
 from tests.support.series.processes import simulate
 from tests.support.site.order_page import fetch_page_text
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.statement import statement_of
 from veltrix.ports.errors import Unavailable
 
 pytestmark = pytest.mark.extended
 
-with_legacy_and_newest_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 with_and_without_sold_out_date = pytest.mark.parametrize("sold_out_index", [None, 0, 2])
 
 
@@ -62,9 +60,8 @@ async def check_all_or_nothing(simulation, events, sold_out_index):
     )
 
 
-@with_legacy_and_newest_rules
 @with_and_without_sold_out_date
-def test_late_online_payment_confirms_all_dates_or_is_fully_refunded(sold_out_index, rules):
+def test_late_online_payment_confirms_all_dates_or_is_fully_refunded(sold_out_index):
 
     async def unreachable(*_):
         raise Unavailable("the provider is down")
@@ -82,12 +79,10 @@ def test_late_online_payment_confirms_all_dates_or_is_fully_refunded(sold_out_in
             0 if sold_out_index is None else 7500
         ]
 
-    simulate(scenario, rules_version=rules)
+    simulate(scenario)
 
 
-@with_legacy_and_newest_rules
-def test_a_late_payment_for_cancelled_occurrences_is_one_refund(rules):
-    """Under rules version 10 (release 0.7.0), each occurrence is refunded separately."""
+def test_a_late_payment_for_cancelled_occurrences_is_one_refund():
 
     async def unreachable(*_):
         raise Unavailable("the provider is down")
@@ -103,14 +98,13 @@ def test_a_late_payment_for_cancelled_occurrences_is_one_refund(rules):
         del provider.look, provider.close
         await asyncio.sleep(300)
         (page,) = provider.pages.values()
-        assert (len(page.refunds), page.refunded_minor) == (3 if rules == 10 else 1, 7500)
+        assert (len(page.refunds), page.refunded_minor) == (1, 7500)
 
-    simulate(scenario, rules_version=rules)
+    simulate(scenario)
 
 
-@with_legacy_and_newest_rules
 @with_and_without_sold_out_date
-def test_late_bank_transfer_confirms_all_dates_or_is_owed_back(sold_out_index, rules):
+def test_late_bank_transfer_confirms_all_dates_or_is_owed_back(sold_out_index):
 
     async def scenario(simulation):
         platform = simulation.platform
@@ -128,7 +122,7 @@ def test_late_bank_transfer_confirms_all_dates_or_is_owed_back(sold_out_index, r
         assert sum(owed) == (0 if sold_out_index is None else 7500)
         assert "€75\r\n" in mails(platform)[-1][1].get_body(("plain",)).get_content()
 
-    simulate(scenario, rules_version=rules)
+    simulate(scenario)
 
 
 def test_page_of_an_expired_booking_lists_all_its_dates():

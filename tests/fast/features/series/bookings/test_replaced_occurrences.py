@@ -11,9 +11,10 @@ import pytest
 
 from tests.support.invoices.business import ADDRESS, request_invoice, sheets_of_month, text_of_pdf
 from tests.support.payments.shop import eventually
+from tests.support.platform import running_platform
 from tests.support.series.course_transfers import ACCOUNT, book_course_by_transfer, invoicing_platform
 from tests.support.series.courses import ADA, create_course_series, hidden_inputs
-from tests.support.series.date_changes import fetch_registration, notice_kinds, submit_date_change
+from tests.support.series.date_changes import fetch_registration, submit_date_change
 from tests.support.series.series import advance_clock_to, wait_for_series
 from tests.support.series.series import fetch_dates as dates_of
 
@@ -81,21 +82,13 @@ async def unpaid_amounts_in_february(platform):
 
 @pytest.mark.parametrize(("paid_minor", "still_due"), [(15000, []), (13500, ["€15.00"])])
 async def test_new_invoice_does_not_request_money_already_paid(paid_minor, still_due):
-    """Under version 10 of the decision rules, the new date gets its own invoice once the payment has moved
-    to it.
-    """
-    async with invoicing_platform(rules_version=10) as platform:
-        new_id = await pay_and_replace_last_date(platform, paid_minor)
-        path = f"/v1/registrations/{new_id}/invoices"
+    """In `pay_and_replace_last_date`, rules 10 gave the new date its own invoice after moving the payment."""
+    async with running_platform(
+        snapshot=f"bookings/replaced-date-paid-{paid_minor}", partitions=3
+    ) as platform:
+        path = f"/v1/registrations/{platform.recorded['order']}/invoices"
         invoice_text = text_of_pdf((await platform.organizer.get(f"{path}/1/pdf")).content)
         assert re.findall(r"Please pay (€[\d.]+\d)", invoice_text) == still_due
-        event = (await platform.organizer.get(f"/v1/registrations/{new_id}")).json()["registration"]["event"]
-        assert [
-            kind for notice_event, kind in await notice_kinds(platform, partitions=3) if notice_event == event
-        ] == [
-            "confirmed",
-            "invoice",
-        ]
 
 
 async def test_replacement_date_keeps_the_refund_deadlines_of_the_course():

@@ -9,7 +9,6 @@ import pytest
 from tests.support.platform import running_platform
 from tests.support.series.course_transfers import book_course_by_transfer
 from tests.support.series.priced_dates import balances, book_priced_dates
-from veltrix.domain.limits import NEWEST_RULES
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
@@ -31,10 +30,9 @@ async def test_the_shares_of_a_payment_have_one_id():
         ]
 
 
-@pytest.mark.parametrize("rules", [10, NEWEST_RULES])
-async def test_a_cancelled_course_is_refunded_less_its_fee(rules):
+async def test_a_cancelled_course_is_refunded_less_its_fee():
     """Half of €150 is refunded. A refund larger than the amount paid is refused."""
-    async with running_platform(partitions=3, rules_version=rules) as platform:
+    async with running_platform(partitions=3) as platform:
         page_path, ids, _ = await book_course_by_transfer(
             platform, {"returning": True, "refund_steps": [{"hours": 24, "percent": 50}]}
         )

@@ -123,9 +123,3 @@ async def test_a_date_with_another_bank_account_is_not_offered():
         await change_event(platform, events[2], payment={"transfer": {"iban": "FR1420041010050500013M02606"}})
         offered = accepted(await platform.public.get(f"/v1/registrations/{links[0]}/other-dates"))["items"]
         assert [date["event"] for date in offered] == events[3:]
-
-
-async def test_rules_13_change_no_date_before_the_transfer():
-    async with running_platform(rules_version=13) as platform:
-        events, links = await unpaid_booking(platform)
-        assert (await as_staff(platform, links[0], "other-dates", event=events[2])).status_code == 409

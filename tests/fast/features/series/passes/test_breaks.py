@@ -4,15 +4,13 @@ import pytest
 
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
-from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.platform import new_idempotency_key, notices_of, order_body, running_platform
 from tests.support.rescheduling import EventClient, move_clock_to_utc, settle
 from tests.support.series.changes import series_mails
 from tests.support.series.passes import OFFER, book, buy_pass, create_pass_sale, post_as_holder
-from tests.support.series.priced_series import accepted, as_staff, ticket_type
-from tests.support.series.series import add_date, date_clients, platform_before_update, wait_for_series
+from tests.support.series.priced_series import accepted, as_staff
+from tests.support.series.series import add_date, date_clients
 from tests.support.site.order_page import fetch_page_text
-from veltrix.features.series.records import SeriesStore
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 
@@ -105,13 +103,12 @@ async def test_an_offer_during_the_break_joins_the_earlier_ones():
 
 @pytest.mark.parametrize("was_closed", [False, True])
 async def test_the_update_reopens_nothing_until_the_next_new_date(was_closed):
-    async with platform_before_update() as (platform, update):
-        series, sale = await create_pass_sale(platform)
-        if was_closed:
-            await EventClient(platform, sale).call("POST", "/close")
-        await take_break(platform, sale)
-        await add_date(platform, series, AUTUMN)
-        await update()
+    """Under release 1.1.0, a sale of passes ended for a break, and then a date was added in autumn."""
+    async with running_platform(
+        snapshot="passes/break-closed" if was_closed else "passes/break-open"
+    ) as platform:
+        await settle()
+        series = platform.recorded["series"]
         await move_clock_to_utc("2031-09-02T10:00")
         assert not (await passes_of(platform, series))["open"]
         await add_date(platform, series, "2031-09-30T19:00")
@@ -120,46 +117,28 @@ async def test_the_update_reopens_nothing_until_the_next_new_date(was_closed):
 
 @pytest.mark.parametrize(("own_percent", "resumed_percent"), [(19, 7), (5, 5)])
 async def test_a_sale_that_ended_before_the_update_resumes_with_todays_settings(own_percent, resumed_percent):
-    async with platform_before_update() as (platform, update):
-        taxed = ticket_type("std", 1000, tax_percent=19)
-        series, sale_id = await create_pass_sale(platform, categories=[taxed])
-        sale = EventClient(platform, sale_id)
-        (offer,) = (await sale.call("GET"))["categories"]
-        await sale.call("PATCH", categories=[offer | {"tax_percent": own_percent}])
-        await buy_pass(platform, sale.id)
-        sold = (await sale.call("GET", "/report"))["tickets"][0]["tax_minor"]
-        await take_break(platform, sale.id)
-        autumn = await add_date(platform, series, AUTUMN)
-        patch = TRANSFER_PAYMENT | {"categories": [taxed | {"tax_percent": 7}]}
-        change = {"event": autumn.id, "patch": patch}
-        accepted(await platform.organizer.post(f"/v1/series/{series}/changes", json=change))
-        await wait_for_series(platform, series)
+    """A sale with one sold pass ended for a break. Its series then got 7% instead of 19%, and bank transfers.
 
-        def as_synced_by_1_1_0(stored):
-            stored.pass_settings.tickets["std"]["tax_percent"] = 7
-            stored.pass_settings.fields["payment"] = stored.template["payment"] | {"at_door": False}
-            return stored
-
-        store = SeriesStore(platform.externals.ports, platform.signer)
-        await store.update("acme", series, as_synced_by_1_1_0)
-        await update()
+    Release 1.1.0 recorded these changes as synced, although the ended sale had refused them.
+    """
+    async with running_platform(snapshot=f"passes/break-vat-{own_percent}") as platform:
+        await settle()
+        series, sale = platform.recorded["series"], EventClient(platform, platform.recorded["sale"])
         await add_date(platform, series, "2031-10-14T19:00")
 
         resumed = await sale.call("GET")
         assert (resumed["status"], resumed["categories"][0]["tax_percent"]) == ("open", resumed_percent)
         assert resumed["payment"]["transfer"]["account_holder"] == "Acme"
-        assert (await sale.call("GET", "/report"))["tickets"][0]["tax_minor"] == sold
+        assert (await sale.call("GET", "/report"))["tickets"][0]["tax_minor"] == platform.recorded[
+            "tax_minor"
+        ]
 
 
 async def test_the_passes_of_a_sale_that_was_replaced_count_again_after_the_update():
-    async with platform_before_update() as (platform, update):
-        series, sale = await create_pass_sale(platform)
-        await buy_pass(platform, sale)
-        await take_break(platform, sale)
-        second = accepted(await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER))
-        assert second["event"] != sale
-        await update()
-        totals = await passes_of(platform, series)
+    """Under release 1.1.0, a sale with one sold pass ended, and a new offer started another sale."""
+    async with running_platform(snapshot="passes/replaced-sale") as platform:
+        await settle()
+        totals = await passes_of(platform, platform.recorded["series"])
         assert (totals["sold"], totals["left"]) == (1, 3)
 
 
@@ -283,19 +262,14 @@ async def test_giving_back_a_deferred_date_extends_an_expired_pass(new_start, la
         accepted(await book(platform, link, added.id))
 
 
-@pytest.mark.parametrize(("rules", "by_organizer"), [(15, False), (14, True)])
-async def test_neither_the_holder_nor_earlier_rules_extend_a_pass(rules, by_organizer):
-    async with running_platform(rules_version=rules) as platform:
+async def test_a_cancellation_by_the_holder_does_not_extend_a_pass():
+    async with running_platform() as platform:
         series, sale = await create_pass_sale(platform, offer=OFFER | {"months": 1})
         date = (await date_clients(platform, series))[3]
         link = await buy_pass(platform, sale, begin=True)
         before = await pass_of(platform, link)
         visit = accepted(await book(platform, link, date.id))
-        await (
-            date.call("POST", "/cancel")
-            if by_organizer
-            else post_as_holder(platform, visit["link"], "cancel")
-        )
+        await post_as_holder(platform, visit["link"], "cancel")
         await settle()
         assert await pass_of(platform, link) == before
 

@@ -24,7 +24,6 @@ from tests.support.series.priced_series import (
 )
 from tests.support.site.order_page import main_text
 from tests.support.slots import MUSEUM, programme_item
-from veltrix.domain.limits import NEWEST_RULES
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
 PASS_TICKET_TYPE = "visits-3"
@@ -125,10 +124,9 @@ async def test_pass_sale_requires_an_access_code_only_while_the_dates_do():
         await paid_order(platform, sale, "Cy", 1, PASS_TICKET_TYPE)
 
 
-@pytest.mark.parametrize("rules_version", [12, NEWEST_RULES])
-async def test_a_visit_gets_the_chosen_entry_time_and_appointment(rules_version):
+async def test_a_visit_gets_the_chosen_entry_time_and_appointment():
     """An unknown time costs no visit."""
-    async with running_platform(rules_version=rules_version) as platform:
+    async with running_platform() as platform:
         _, sale, events = await create_pass_sale(platform, **TIMED_ENTRY)
         link = await paid_order(platform, sale, "Ada", 1, PASS_TICKET_TYPE)
         assert (

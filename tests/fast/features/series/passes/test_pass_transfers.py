@@ -16,7 +16,6 @@ from tests.support.series.series import fetch_dates, wait_for_series
 from tests.support.site.order_page import fetch_page_text
 from veltrix.domain.commands import Cancel
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.foundation.jobs.system_commands import SystemCommands
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
@@ -52,22 +51,30 @@ async def rebook(platform, link, event):
     return await platform.public.post(path, json={"event": event}, headers=headers)
 
 
-@pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
-async def test_a_withdrawal_cancels_a_ticket_that_was_transferred(rules_version):
-    async with running_platform(rules_version=rules_version) as platform:
-        link, visit_link, _ = await buy_pass_and_book_visit(platform)
-        recipient_id = await transfer(platform, await transfer(platform, visit_link), "Cy")
+@pytest.mark.parametrize("snapshot", ["", "passes/transferred-twice"])
+async def test_a_withdrawal_cancels_a_ticket_that_was_transferred(snapshot):
+    """In the snapshot, rules 10 have decided both transfers."""
+    async with running_platform(snapshot=snapshot) as platform:
+        if snapshot:
+            link, recipient_id = platform.recorded["link"], platform.recorded["recipient"]
+        else:
+            link, visit_link, _ = await buy_pass_and_book_visit(platform)
+            recipient_id = await transfer(platform, await transfer(platform, visit_link), "Cy")
         assert (await post_as_holder(platform, link, "withdraw")).is_success
         await wait_for_status(platform, recipient_id, "cancelled")
 
 
-@pytest.mark.parametrize("whole", [False, True])
-@pytest.mark.parametrize("rules_version", [11, NEWEST_RULES])
-async def test_a_transferred_ticket_that_is_cancelled_in_time_returns_its_visit(rules_version, whole):
-    async with running_platform(rules_version=rules_version) as platform:
-        link, visit_link, _ = await buy_pass_and_book_visit(platform)
+@pytest.mark.parametrize("part", ["ticket", "order"])
+@pytest.mark.parametrize("is_recorded", [False, True])
+async def test_a_transferred_ticket_that_is_cancelled_in_time_returns_its_visit(is_recorded, part):
+    """In the snapshots, rules 11 have decided the transfer."""
+    async with running_platform(snapshot=f"passes/transferred-{part}" if is_recorded else "") as platform:
+        if is_recorded:
+            link, recipient_id = platform.recorded["link"], platform.recorded["recipient"]
+        else:
+            link, visit_link, _ = await buy_pass_and_book_visit(platform)
+            recipient_id = await transfer(platform, visit_link, whole=part == "order")
         visits_left = (await fetch_registration(platform, link))["card"]["left"]
-        recipient_id = await transfer(platform, visit_link, whole=whole)
         assert (await platform.organizer.post(f"/v1/registrations/{recipient_id}/cancel", json={})).is_success
 
         async def is_returned():
@@ -195,10 +202,9 @@ async def test_a_transferred_ticket_names_its_pass_and_is_not_rebooked():
 
 async def test_a_ticket_that_rules_11_transferred_keeps_its_visit_when_it_is_rebooked():
     """Such a ticket has no reference to its visit. A withdrawal must still cancel its replacement."""
-    async with running_platform(rules_version=11) as platform:
-        link, visit_link, events = await buy_pass_and_book_visit(platform)
-        bob_link = await link_of(platform, await transfer(platform, visit_link))
-        await platform.adopt_newest_rules()
+    async with running_platform(snapshot="passes/transferred-ticket") as platform:
+        link, events = platform.recorded["link"], platform.recorded["events"]
+        bob_link = await link_of(platform, platform.recorded["recipient"])
         replacement = await fetch_registration(
             platform, (await rebook(platform, bob_link, events[1])).json()["link"]
         )
@@ -213,13 +219,13 @@ async def test_a_ticket_that_rules_11_transferred_keeps_its_visit_when_it_is_reb
 @pytest.mark.parametrize("rebookings", [0, 1])
 async def test_a_ticket_that_rules_11_transferred_is_not_rebooked_from_a_cancelled_date(rebookings):
     """The visit is restored to the pass, so a rebooking would give a free ticket."""
-    async with running_platform(rules_version=11) as platform:
-        _, visit_link, events = await buy_pass_and_book_visit(platform)
-        link = await link_of(platform, await transfer(platform, visit_link))
-        await platform.adopt_newest_rules()
+    async with running_platform(snapshot="passes/transferred-ticket") as platform:
+        link, events = await link_of(platform, platform.recorded["recipient"]), platform.recorded["events"]
         if rebookings:
             replacement = (await rebook(platform, link, events[1])).json()["link"]
             link = await link_of(platform, await transfer(platform, replacement, "Cy"))
         assert (await platform.organizer.post(f"/v1/events/{events[rebookings]}/cancel")).is_success
         assert (await rebook(platform, link, events[2])).status_code == 409
-        assert "Change date" not in (await platform.public.get(f"/r/{link}")).text
+        page = (await platform.public.get(f"/r/{link}")).text
+        assert "Change date" not in page
+        assert "The date of this order can’t be changed." in page and '?lang=en">Other dates' in page

@@ -70,13 +70,6 @@ async def test_a_pass_with_several_visits_stays_personal_beside_a_gift_voucher()
         assert refused.json()["type"].endswith("organizer_must_change")
 
 
-async def test_rules_13_offer_no_pass_with_one_visit():
-    async with running_platform(rules_version=13) as platform:
-        series, _ = await create_pass_sale(platform)
-        refused = await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER | {"visits": 1})
-        assert refused.json()["type"].endswith("upgrade_in_progress")
-
-
 async def test_mails_call_a_pass_with_one_visit_a_gift_voucher():
     async with event_with_mail(**AT_DOOR) as organizer:
         platform = organizer.platform

@@ -25,10 +25,8 @@ async def open_box_office(platform, **settings):
     return event, cashier
 
 
-@pytest.mark.parametrize("rules", [11, 12])
-async def test_a_form_that_is_sent_twice_sells_once_and_can_be_undone(rules):
-    """Version 11 of the business rules is included because it does not know the cashier's device."""
-    async with running_console(rules_version=rules) as (platform, _, sign_in):
+async def test_a_form_that_is_sent_twice_sells_once_and_can_be_undone():
+    async with running_console() as (platform, _, sign_in):
         event, cashier = await open_box_office(platform, **TWENTY_SEATS)
         form = cashier.hidden_fields() | {"n.std": "3", "action": "at_door", "check_in": "1"}
         for _ in range(2):

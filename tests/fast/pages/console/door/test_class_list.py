@@ -235,13 +235,6 @@ async def test_a_downloaded_certificate_is_in_one_language_that_the_organizer_of
         assert heading in text_of(page).replace("\N{SOFT HYPHEN}", "")
 
 
-async def test_certificates_are_not_released_under_pinned_rules():
-    async with running_console(rules_version=15) as (platform, _, _):
-        path = f"/v1/events/{await platform.open_event()}/print-design"
-        response = await platform.organizer.put(path, json={"certificates": {"released": True}})
-        assert "upgrade_in_progress" in response.text
-
-
 async def test_a_teacher_finds_the_course_on_the_start_page():
     async with running_course() as (platform, sign_in, event, _):
         other = await platform.open_event()

@@ -139,25 +139,21 @@ async def test_single_day_link_refunds_but_no_longer_sells_after_day_is_cancelle
 
 
 @pytest.mark.usefixtures("nothing_is_cached")
-@pytest.mark.parametrize("rules", [12, 13])
-async def test_a_type_that_is_taken_off_sale_is_not_sold_until_it_is_put_back(rules):
-    """A presale that ended as planned is still sold at the door.
-
-    Version 12 of the business rules also keeps selling ticket types that were taken off sale.
-    """
+async def test_a_type_that_is_taken_off_sale_is_not_sold_until_it_is_put_back():
+    """A presale that ended as planned is still sold at the door."""
     ticket_types = [
         make_ticket_type("std"),
         make_ticket_type("dinner"),
         make_ticket_type("presale", closes_at="2020-01-01T00:00:00Z"),
     ]
-    async with running_console(rules_version=rules) as (platform, _, sign_in):
+    async with running_console() as (platform, _, sign_in):
         (event, main_cashier), staff = (
             await open_box_office(platform, categories=ticket_types),
             await sign_in(),
         )
         for key, action, is_sold in (
-            ("dinner", "off", rules == 12),
-            ("std", "off", rules == 12),
+            ("dinner", "off", False),
+            ("std", "off", False),
             ("dinner", "on", True),
         ):
             path = f"/console/events/{event}/tickets"

@@ -166,15 +166,6 @@ async def test_ticket_type_change_previews_price_without_refunded_day():
             assert expected in normalize_text((await ada.client.post(path, data=fields)).text)
 
 
-async def test_a_conference_is_created_without_days_under_pinned_rules():
-    """While the business rules are pinned to version 10, events must stay readable by release 0.7.0."""
-    async with running_console(rules_version=10) as (platform, _, sign_in):
-        ada = await sign_in()
-        await ada.open("/console/events/new")
-        await ada.send(COURSE_FORM | {"kind": "conference", "ends": "2031-01-17T19:00"})
-        assert (await platform.organizer.get("/v1/events")).json()["items"][0]["days"] == []
-
-
 @pytest.mark.parametrize(
     ("starts", "ends", "expected"),
     [

@@ -185,13 +185,3 @@ async def test_keeping_says_what_the_refund_terms_promise():
         await platform.organizer.post(f"/v1/events/{event}/cancel")
         response = await platform.organizer.post(f"/v1/events/{event}/actions", json={"action": "keep_money"})
         assert (response.json()["kept_minor"], response.json()["give_back_minor"]) == (1000, 3000)
-
-
-async def test_keeping_a_cancelled_events_money_has_no_effect_under_rules_15():
-    async with running_console(rules_version=15) as (platform, _, _):
-        event = await platform.open_event(**GALA)
-        registration = await order(platform, event, "Ada", "std", paid_minor=4000)
-        await platform.organizer.post(f"/v1/events/{event}/cancel")
-        path = f"/v1/registrations/{registration}/money-returns"
-        assert (await platform.organizer.post(path, json={"keep": True})).is_success
-        assert (await read(platform, f"/v1/events/{event}/summary"))["figures"]["to_refund_minor"] == 4000

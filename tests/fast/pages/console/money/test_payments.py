@@ -47,7 +47,6 @@ from tests.support.series.date_changes import fetch_registration as registration
 from tests.support.series.series import create_weekly_series
 from tests.support.site.order_page import amounts_by_kind, fetch_page_text
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.pages.console.common.failed_refunds import describe_refund_failure
 from veltrix.ports.errors import Rejected
@@ -444,24 +443,27 @@ async def test_payment_after_cancellation_is_undecided_until_refund_is_granted()
             await platform.organizer.post(f"/v1/registrations/{ada['id']}/money-returns", json={})
 
 
-@pytest.mark.parametrize("rules", [10, NEWEST_RULES])
+@pytest.mark.parametrize("snapshot", ["", "transfers/paid-online"])
 @pytest.mark.parametrize("action", ["returned", "dealt_with"])
-async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, rules):
-    """Ada pays and transfers the ticket to Bo. Version 10 of the business rules mails her separately."""
+async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, snapshot):
+    """Ada pays and transfers the ticket to Bo. In the snapshot, rules 10 have decided both."""
     provider = SimulatedProvider()
-    async with running_console(payment_providers={"stripe": provider}, rules_version=rules) as (
+    async with running_console(payment_providers={"stripe": provider}, snapshot=snapshot) as (
         platform,
         _,
         sign_in,
     ):
         await platform.wait_for_rules_adoption()
-        await platform.organizer.put(
-            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
-        )
-        event = await platform.open_event(payment={"online": {}})
-        registration, _, payment = await buy_online(platform, provider, event)
+        if snapshot:
+            event, registration, payment = map(platform.recorded.get, ("event", "registration", "payment"))
+        else:
+            await platform.organizer.put(
+                "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+            )
+            event = await platform.open_event(payment={"online": {}})
+            registration, _, payment = await buy_online(platform, provider, event)
+            await platform.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)
         path = f"/v1/registrations/{registration}"
-        await platform.organizer.post(f"{path}/transfer", json=BO)
         await platform.organizer.post(f"{path}/cancel")
         await platform.organizer.post(f"{path}/money-returns", json={})
         await wait_for_refund(provider, payment, 2500)
@@ -489,9 +491,7 @@ async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, rul
         direct_recipients = [
             to for to, _, text in series_mails(platform) if "€25" in text and "refunded you directly" in text
         ]
-        assert direct_recipients == (["ada@example.org"] if rules == 10 else []), (
-            "newer rules send the regular mail"
-        )
+        assert direct_recipients == [], "the rules send the regular mail"
 
 
 async def test_amount_due_after_partial_refund_can_be_waived():

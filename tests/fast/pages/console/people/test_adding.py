@@ -88,18 +88,6 @@ async def test_only_organizers_make_an_arrangement():
         assert accepted.json()["registration"]["seats"][0]["arrangement"] == "free"
 
 
-async def test_arrangements_are_unavailable_under_rules_version_10():
-    """Version 10 of the business rules predates arrangements, so the order is held until it is paid."""
-    async with running_console(rules_version=10) as (platform, _, sign_in):
-        event = await platform.open_event(**PAID_EVENT)
-        member = await sign_in()
-        path = f"/v1/events/{event}/registrations"
-        refused = await platform.organizer.post(path, json=order_body(arrangement="free"))
-        assert "until the upgrade" in refused.json()["errors"][0]["fault"]
-        assert 'name="arrangement"' not in await member.open(f"/console/events/{event}/add")
-        assert (await add_person(platform, member, event, {}))["status"] == "held"
-
-
 async def mails_after_adding(harness, **fields):
     response = await harness.platform.organizer.post(
         f"/v1/events/{harness.event}/registrations", json=order_body(**fields)

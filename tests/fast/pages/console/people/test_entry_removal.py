@@ -11,9 +11,9 @@ from tests.support.site.entrants import create_confirmed_entry, open_draw
 from tests.support.site.ticket_form import registrations
 
 
-@pytest.mark.parametrize(("rules", "action"), [(13, "cancel"), (13, "erase"), (12, "cancel")])
-async def test_removing_an_entry_warns_of_the_public_proof(rules, action):
-    async with running_console(rules_version=rules) as (platform, _, sign_in):
+@pytest.mark.parametrize("action", ["cancel", "erase"])
+async def test_removing_an_entry_warns_of_the_public_proof(action):
+    async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
         event = await open_draw(platform)
         browser = await sign_in()
@@ -24,4 +24,4 @@ async def test_removing_an_entry_warns_of_the_public_proof(rules, action):
         confirmation = await browser.client.post(path, data=browser.hidden_fields() | {"action": action})
     # Only confirmation dialogs have the field `sure`.
     assert 'name="sure"' in confirmation.text
-    assert ("public proof" in confirmation.text) == (rules == 13)
+    assert "public proof" in confirmation.text

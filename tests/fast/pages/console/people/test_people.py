@@ -16,7 +16,7 @@ from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.console.jobs import figures, wait_for_job_page
 from tests.support.invoices.business import SELLER, TAXED_EVENT, post_payment
-from tests.support.platform import local_today, order_body
+from tests.support.platform import local_today, new_idempotency_key, order_body
 from tests.support.registrations.history import record_mail_notices
 from tests.support.released.removed import REMOVED_OPERATIONS
 from veltrix.domain.facts import FactKind
@@ -852,12 +852,15 @@ async def test_every_person_dialog_opens_in_each_language_but_not_for_viewers():
             assert 'name="action"' not in await viewer.open(path)
 
 
-async def test_person_added_under_rules_10_sees_a_payment_deadline_until_confirmed():
-    """Unlike the current business rules, version 10 gives people added by staff a payment deadline."""
-    async with running_console(rules_version=10) as (platform, _, sign_in):
+async def test_person_added_without_an_arrangement_has_a_payment_deadline_until_confirmed():
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(payment={"online": {}})
         member = await sign_in()
-        await member.open(f"/console/events/{event}/add")
-        text = await member.send({"name": "Bo", "email": "bo@example.org", "category": "std"})
+        added = await platform.organizer.post(
+            f"/v1/events/{event}/registrations",
+            json=order_body("Bo"),
+            headers={"idempotency-key": new_idempotency_key()},
+        )
+        text = await member.open(f"/console/events/{event}/people/{added.json()['registration']['id']}")
         assert re.search(r"€25 has not arrived yet.</b> Reserved for \d+ more minutes", text)
         assert ">confirmed<" in await member.send({"action": "confirm"})

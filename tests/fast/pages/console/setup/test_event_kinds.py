@@ -271,8 +271,7 @@ async def test_a_camp_order_is_edited_with_the_childs_name():
 
 
 async def test_people_and_messages_are_selected_by_slot_or_by_row():
-    """Sending to a slot is refused during an upgrade (rules version 12), as older processes cannot do it."""
-    async with running_console(rules_version=12) as (platform, _, sign_in):
+    async with running_console() as (platform, _, sign_in):
         member = await sign_in()
         event = await platform.open_event(**MUSEUM)
         for name, slot in (("Ada", "tour/1"), ("Bo", "tour/2"), ("Cy", "roof/1")):
@@ -283,8 +282,7 @@ async def test_people_and_messages_are_selected_by_slot_or_by_row():
         page = await member.open(f"/console/events/{event}/messages/new?slot=tour/2")
         assert "<b>Tour, 19:30</b>" in page and form_of(page)["slot"] == "tour/2"
         message = {"to": {"slot": "tour"}, "texts": {"en": {"subject": "Gate", "text": "North"}}}
-        refused = await platform.organizer.post(f"/v1/events/{event}/messages", json=message)
-        assert "upgrade_in_progress" in refused.text
+        assert (await platform.organizer.post(f"/v1/events/{event}/messages", json=message)).is_success
 
 
 async def test_guests_without_email_are_added_as_distinct_people():

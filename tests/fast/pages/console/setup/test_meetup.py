@@ -92,14 +92,6 @@ async def test_online_guests_pay_the_regular_price_and_not_at_the_door():
             assert ('value="at_door"' in details.text) is has_door
 
 
-async def test_pinned_rules_keep_the_single_ticket():
-    async with running_console(rules_version=14) as (platform, _, sign_in):
-        event = await create(platform, await sign_in())
-        assert await seats_by_ticket(event) == {"Ticket": [60]}
-        refusal = await platform.organizer.put(f"{event.path}/presentation", json={"instructions": "Knock."})
-        assert refusal.json()["type"].endswith("upgrade_in_progress")
-
-
 async def test_cards_are_added_moved_and_removed_and_a_refusal_keeps_the_picture():
     async with running_console() as (platform, _, sign_in):
         event, owner = await open_event_client(platform, MEETUP), await sign_in()

@@ -65,17 +65,6 @@ async def test_all_days_move_with_the_start():
         ]
 
 
-async def test_time_can_still_be_changed_under_rules_version_12():
-    """Under these older business rules, the dialog falls back to a plain change of the event."""
-    async with running_console(rules_version=12) as (platform, _, sign_in):
-        event_client = await open_event_client(platform)
-        browser = await sign_in()
-        await event_client.buy()
-        await browser.open(f"{event_client.console}/settings/time")
-        await browser.send(ONE_HOUR_LATER)
-        assert (await event_client.call("GET"))["starts_at"] == ONE_HOUR_LATER["begins"]
-
-
 async def test_slots_follow_on_all_dates_of_a_series():
     """A later start moves the slots. Adding earlier slots afterwards does not move the existing ones."""
     async with running_console() as (platform, _, sign_in):

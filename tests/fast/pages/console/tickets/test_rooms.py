@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
-from tests.support.console.kinds import ESCAPE_ROOMS, TOURS, create_and_open
+from tests.support.console.kinds import ESCAPE_ROOMS, create_and_open
 from tests.support.platform import order_body
 from tests.support.rescheduling import EventClient, open_event_client, settle
 from tests.support.series.series import fetch_dates
@@ -78,12 +78,6 @@ async def test_slots_limit_the_quantity_and_a_party_is_offered_its_own_slot():
         )
         dialog = await (await sign_in()).open(f"{event.console}/people/{order['id']}?open=seats")
         assert form_of(dialog)["slot.std"] == "lab/2"
-
-
-async def test_tours_can_be_created_while_the_rules_are_pinned():
-    async with running_console(rules_version=13) as (platform, _, sign_in):
-        created = await create_and_open(platform, await sign_in(), TOURS)
-        assert await start_times(EventClient(platform, created["id"])) == "11:00 14:00"
 
 
 async def test_appointments_that_the_last_release_saved_for_later_can_be_continued():

@@ -322,9 +322,9 @@ async def test_a_code_is_shown_with_a_link_that_applies_it():
 
 
 async def test_an_old_code_is_shown_by_its_label():
-    """Version 10 of the business rules does not store the text of a code."""
-    async with running_console(rules_version=10) as (platform, _, sign_in):
-        event = await platform.open_event(**CONFERENCE)
+    """Rules 10 stored `CONFERENCE` without the text of its code."""
+    async with running_console(snapshot="codes/conference") as (platform, _, sign_in):
+        event = platform.recorded["event"]
         ada = await sign_in()
         page = await ada.open(f"/console/events/{event}/tickets")
         assert ">Friends<" in page and "?code=" not in page

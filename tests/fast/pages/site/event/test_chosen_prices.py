@@ -10,7 +10,7 @@ import re
 
 import pytest
 
-from tests.support.platform import EVENT, order_body, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.site.ticket_form import (
     displayed_total,
     fetch_details_step,
@@ -111,10 +111,3 @@ async def test_api_charges_the_suggested_price_unless_one_is_given():
             "registration"
         ]
         assert after_minimum_raised["payment"]["total_minor"] == 16000
-
-
-async def test_chosen_prices_are_refused_until_the_rules_are_upgraded():
-    """Version 6 of the decision rules predates buyer-chosen prices."""
-    async with running_platform(rules_version=6) as platform:
-        response = await platform.organizer.post("/v1/events", json=EVENT | {"slug": "new"} | EVENING)
-        assert response.json()["type"].endswith("upgrade_in_progress")

@@ -14,10 +14,8 @@ from tests.support.platform import order_body, running_platform
 from tests.support.series.date_changes import create_rebookable_series, fetch_registration
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import blank_form, fetch_details_step, fetch_html, registrations
-from veltrix.domain.limits import NEWEST_RULES
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("nothing_is_cached")]
-with_legacy_and_newest_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 ADA = {"name": "Ada", "email": "ada@example.org"}
 EARLY = {"key": "early", "title": "Early", "pools": ["room", "early"], "price": {"amount_minor": 1500}}
 REGULAR = {"key": "std", "title": "Regular", "pools": ["room"], "price": {"amount_minor": 2000}}
@@ -49,11 +47,10 @@ async def order_form(platform, series, events, **tickets):
     return path, (await platform.public.get(path, params=query)).text
 
 
-@with_legacy_and_newest_rules
 @pytest.mark.parametrize("waitlist", [{}, {"waitlist": {"size": 5}}])
-async def test_a_family_gets_the_last_early_ticket_and_two_regular_ones(rules, waitlist):
+async def test_a_family_gets_the_last_early_ticket_and_two_regular_ones(waitlist):
     """The total is shown first, and submitting the form twice registers once."""
-    async with running_platform(rules_version=rules) as platform:
+    async with running_platform() as platform:
         event = await platform.open_event(**STEPPED_PRICES | waitlist)
         path = f"/e/{event}"
         assert "€55.00" in await fetch_html(platform, f"{path}?seats=3")
@@ -68,9 +65,8 @@ async def test_a_family_gets_the_last_early_ticket_and_two_regular_ones(rules, w
         assert await prices(platform, event) == [1500, 2000, 2000]
 
 
-@with_legacy_and_newest_rules
-async def test_buyer_reviews_the_new_total_if_the_early_price_sells_out(rules):
-    async with running_platform(rules_version=rules) as platform:
+async def test_buyer_reviews_the_new_total_if_the_early_price_sells_out():
+    async with running_platform() as platform:
         event = await platform.open_event(**STEPPED_PRICES, waitlist={"size": 5})
         page = await fetch_details_step(platform, event, "n.early=2")
         await platform.register(event, order_body("Eve", ticket_type="early"))
@@ -134,26 +130,13 @@ async def test_chosen_price_applies_to_all_dates_and_a_higher_total_is_reviewed(
         assert [await prices(platform, event) for event in events[:3]] == [[700]] * 3
 
 
-@with_legacy_and_newest_rules
-async def test_rebooking_keeps_the_chosen_price(rules):
-    async with running_platform(rules_version=rules) as platform:
+async def test_rebooking_keeps_the_chosen_price():
+    async with running_platform() as platform:
         _, events = await create_rebookable_series(platform, **BUYER_CHOSEN_PRICE)
         body = order_body() | {"seats": [{"category": "std", "price_minor": 700}]}
         link = (await platform.register(events[0], body)).json()["link"]
         moved = await platform.public.post(f"/v1/registrations/{link}/other-dates", json={"event": events[1]})
         assert (await fetch_registration(platform, moved.json()["link"]))["payment"]["total_minor"] == 700
-
-
-async def test_under_rules_12_an_early_ticket_moves_only_to_an_early_ticket():
-    """Rebooking never changes the price, so dates without an early ticket are refused."""
-    async with running_platform(rules_version=12) as platform:
-        _, events = await create_rebookable_series(platform, **STEPPED_PRICES)
-        link = (await platform.register(events[0], order_body(ticket_type="early"))).json()["link"]
-        await platform.register(events[1], order_body("Eve", ticket_type="early"))
-        path = f"/v1/registrations/{link}/other-dates"
-        assert (await platform.public.post(path, json={"event": events[1]})).status_code == 409
-        assert (await platform.public.post(path, json={"event": events[2]})).is_success
-        assert await prices(platform, events[2]) == [1500]
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,6 @@ from tests.support.series.passes import create_pass_sale
 from tests.support.series.series import fetch_dates
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import fetch_html, registrations, words
-from veltrix.domain.rules_versions import Since
 
 ADA = {"name": "Ada", "email": "ada@example.org"}
 LEADS_TO_CHECKOUT = re.compile(r"(/e/|/embed/|/series/|\?)(?!.*\.ics)")
@@ -71,15 +70,6 @@ async def test_a_form_orders_with_any_ref(path, ref, stored):
         )
         assert response.status_code in (201, 303), response.text
         assert await referrals(platform, event) == [stored]
-
-
-async def test_a_form_orders_under_a_pin():
-    async with running_platform(rules_version=Since.REFERRALS - 1) as platform:
-        event = await platform.open_event()
-        await platform.public.post(
-            f"/e/{event}", data=await order_form(platform, f"/e/{event}?step=details&ref=a")
-        )
-        assert await referrals(platform, event) == [None]
 
 
 async def test_a_refused_form_keeps_its_referral():

@@ -44,15 +44,13 @@ async def create_confirmed_and_waitlisted_orders(platform):
     return confirmed_id, f"/r/{orders[1]['link']}"
 
 
-@pytest.mark.parametrize(("rules", "price", "total"), [(12, "€180", "€220"), (13, "€90", "€130")])
-async def test_waitlisted_ticket_shows_the_prorated_price(rules, price, total):
-    """Version 12 of the decision rules still charges the full price."""
-    async with running_platform(rules_version=rules) as platform:
+async def test_waitlisted_ticket_shows_the_prorated_price():
+    async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         confirmed_id, page = await create_confirmed_and_waitlisted_orders(platform)
-        assert set(re.findall(r"€\d+", await fetch_html(platform, page))) == {price, "€40"}
+        assert set(re.findall(r"€\d+", await fetch_html(platform, page))) == {"€90", "€40"}
         await platform.organizer.post(f"/v1/registrations/{confirmed_id}/cancel")
-        assert f"Please transfer {total}" in words(await fetch_html(platform, page))
+        assert "Please transfer €130" in words(await fetch_html(platform, page))
 
 
 async def test_add_on_has_the_same_payment_deadline_as_its_ticket():

@@ -284,14 +284,6 @@ async def test_a_question_of_only_one_date_is_asked_for_that_date():
         ]
 
 
-async def test_rules_12_offer_no_bank_transfer_for_several_dates():
-    async with running_platform(rules_version=12) as platform:
-        path, _ = await three_dates(platform)
-        page = await details_page(platform, path, {"n.std": 1})
-        assert 'value="transfer"' not in page
-        assert (await submit(platform, path, page)).status_code == 303
-
-
 @pytest.mark.parametrize("nonsense", ["", "x|y|z", "-1", "9" * 30])
 async def test_nonsense_in_any_field_causes_no_server_error(nonsense):
     """Hidden fields come from the browser too."""
