@@ -84,7 +84,7 @@ class DoorLink(msgspec.Struct, omit_defaults=True):
 class DoorDevice(msgspec.Struct, omit_defaults=True):
     """A phone or computer that checks tickets in.
 
-    Devices from older releases have neither `link` nor `session`, and expire within 18 hours.
+    A stored device that has neither `link` nor `session` expires within 18 hours.
     """
 
     name: str
@@ -133,7 +133,7 @@ class DoorLinkIn(msgspec.Struct, forbid_unknown_fields=True):
 
 class DoorLinkOut(msgspec.Struct):
     """A link for helpers. Anyone with its `url` can check people in, even after the key or member that
-    created it (`made_by`; null for links of older releases) is gone."""
+    created it (`made_by`; null if that was not recorded) is gone."""
 
     id: str
     event: str

@@ -151,7 +151,7 @@ class Message(msgspec.Struct):
     after_cancellation: bool | None = None
     """Whether the event was already cancelled when the message was last saved.
 
-    A cancellation stops only messages that were saved before it. None if saved by release 0.7.0 or older.
+    A cancellation stops only messages that were saved before it. None if the stored message lacks the flag.
     """
     shift_minutes: int = 0
     """The event's `Moves.shift_minutes` when the message was last saved."""

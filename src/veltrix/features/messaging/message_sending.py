@@ -584,7 +584,7 @@ def _texts_in(content: Any) -> Iterator[str]:
 def _is_cancelled_since(message: Message, event: Event) -> bool:
     """Return whether the event was cancelled after the message was saved, so that its author did not know."""
     saved_after_cancellation = message.after_cancellation
-    if saved_after_cancellation is None:  # older releases did not store the flag
+    if saved_after_cancellation is None:  # the stored message lacks the flag
         saved_after_cancellation = message.changed_ms >= event.changed_ms
     return event.status is EventStatus.CANCELLED and not saved_after_cancellation
 

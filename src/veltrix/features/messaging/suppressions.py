@@ -3,7 +3,7 @@
 This module has the API operations, and the service that they share with the command line. Addresses are never
 stored in plain text, so `Suppression.address` is a keyed hash.
 
-Release 0.1 normalized some addresses differently: it stored `ada@straße.de` as `ada@strasse.de`. A lookup
+A stored hash may be of another spelling, such as `ada@strasse.de` for `ada@straße.de`. A lookup
 therefore tries the hash of each spelling, the canonical one first. New suppressions use the canonical one.
 """
 
@@ -131,8 +131,8 @@ class SuppressionService:
 
         Removing the suppression of all mail also clears the address's bounces. `by` identifies who asked.
 
-        Release 0.1 could store two different addresses under the same hash. Both then get mail again, because
-        the stored data cannot distinguish them.
+        Two different addresses can share a stored hash (see `stored_email_forms`). Both then get mail again,
+        because the stored data cannot distinguish them.
         """
         if category not in SUPPRESSION_CATEGORIES:
             raise invalid_query("category", "wrong_value", expected=", ".join(SUPPRESSION_CATEGORIES))

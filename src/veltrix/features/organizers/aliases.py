@@ -1,7 +1,7 @@
 """Lets the organizer named `veltrix-doctor` choose a public alias, which replaces that name in links.
 
-The name belonged to the test events of `veltrix doctor`. Up to release 1.0.0 the first sign-in offered it, so
-real organizers may have it. No other organizer can have an alias.
+The name is meant for the test events of `veltrix doctor`, but a real organizer may be stored under it. No
+other organizer can have an alias.
 
 The stored name and earlier aliases keep working, because printed posters cannot change.
 """

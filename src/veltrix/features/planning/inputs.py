@@ -134,7 +134,7 @@ class Setup:
     has_generator: bool = False
     """Whether the load generator (`veltrix load --browsers`) runs on the same cores."""
     configured_payments_per_s: float = 10.0
-    """The rate that the provider's settings allow; 10 in the calibrations of older releases.
+    """The rate that the provider's settings allow; 10 if a stored calibration lacks the rate.
 
     If `payments_per_s` differs, the operator has overridden it.
     """

@@ -280,7 +280,7 @@ class PersonalDataExportOperations:
             if registration.id in known_ids:
                 continue
             if decrypted.person is not None and is_persons_email(decrypted.person.email):
-                # The person is the contact, but an older release hashed their address differently.
+                # The person is the contact, but the stored hash is of another form of their address.
                 subject_events.append(
                     await find_event_data(self._queries, cached_event, registration.person, registration.id)
                 )
@@ -302,7 +302,7 @@ class PersonalDataExportOperations:
         attendee = decrypted.tickets.get(access.ticket_number or 0)
         person_hash = access.person
         if attendee is not None:
-            # Hash the decrypted address: tickets from before version 4 of the business rules store no hash.
+            # Hash the decrypted address: a guest in the contact's data has no stored hash.
             person_hash = cached_event.hashes.person(canonical_email(attendee.email) or "")
         event_data = await find_event_data(self._queries, cached_event, person_hash, registration.id)
         decisions = [
@@ -476,10 +476,10 @@ class PersonalDataExportOperations:
 
 
 def _remove_hash_collisions(export: KeptEvent, event_data: SubjectEventData, email: str) -> None:
-    """Remove data of another person to whose address release 0.1 gave the same hash."""
+    """Remove data of another person whose address is stored under the same hash."""
 
     def collides(other_email: str) -> bool:
-        # The forms after the first are the normalizations of older releases.
+        # The forms after the first are those that two addresses can share.
         return email in stored_email_forms(other_email)[1:]
 
     foreign_ids = {

@@ -97,7 +97,7 @@ class _KeyUsage:
 class _KeySearch:
     """Collects the keys of a person's data in an event, and chooses the hash under which they are erased.
 
-    That is normally the hash of the address. But release 0.1 gave some pairs of addresses the same hash (see
+    That is normally the hash of the address. But some pairs of addresses share a stored hash (see
     `stored_email_forms`). If the event has data of both, erasing that hash would erase both people. Then a
     separate hash is used, and all keys of the person are first attributed to it.
     """
@@ -141,14 +141,14 @@ class _KeySearch:
         key_id, command = payload.encrypted.key_id, payload.encrypted.command
         has_usual_hash = payload.person == self._usual_hash
         # A guest is the attendee of one ticket, and their key always needs attributing. Their hash cannot be
-        # shared, because release 0.1 had no guest data.
+        # shared, because it is always of the canonical form.
         if payload.is_guest:
             if has_usual_hash or (data is not None and self._matches(data.email)):
                 self._under_other_hashes.setdefault(key_id, _KeyUsage(key_id, command, is_own_data=True))
             return
         if data is None or payload.person == self._separate_hash:
             return
-        # The forms after the first are those of release 0.1, which stored a@straße.de as a@strasse.de.
+        # The forms after the first can be shared: a@straße.de may be stored as a@strasse.de.
         is_other_person = has_usual_hash and self._email in stored_email_forms(data.email)[1:]
         self._hash_is_shared = self._hash_is_shared or is_other_person
         is_own_data = self._matches(data.email) or (has_usual_hash and not is_other_person)

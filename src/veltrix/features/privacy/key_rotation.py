@@ -119,7 +119,7 @@ class KeyRotation:
     async def _create_key(self, cached_event: CachedEvent, origin: Decision) -> str | None:
         """Create a key for a person whose data is no longer in any registration.
 
-        This happens after a ticket transfer under version 10 of the business rules. `origin` is the outcome
+        This happens after a ticket transfer that recorded no former holder. `origin` is the outcome
         of the command that first used the old key. Return None if the person has since been erased, because
         that erasure would not destroy the new key.
         """

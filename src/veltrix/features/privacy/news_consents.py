@@ -80,7 +80,7 @@ class NewsConsents:
     async def run(self) -> None:
         """Run reviews until cancelled.
 
-        Organizers who never had a review get one now, to cover unsubscriptions from earlier releases.
+        Organizers who never had a review get one now, to cover the unsubscriptions that are already stored.
         """
         with suppress(PortError):  # the next restart or unsubscription requests the review again
             for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_SCANNED_MAX):

@@ -151,7 +151,7 @@ class DirectMailData(PersonalDataStore):
             actions = await self._actions.direct_mails(subject.organizer, self._address_hashes(subject))
             notice_ids = [direct_mail_id(action.seq, EMAIL) for action in actions]
             await delete_spool_files(self._notification, subject.organizer, notice_ids, self._clock.now_ms())
-        # Test mails of release 0.1 have no stored recipient, so any of them may have gone to this address.
+        # Any test mail that has no stored recipient may have gone to this address.
         await self._actions.forget_mails(subject.organizer, [*self._address_hashes(subject), ""])
 
     def _address_hashes(self, subject: DataSubject) -> list[str]:

@@ -44,7 +44,7 @@ class RegistrationAccess:
     def person(self) -> str:
         """The keyed hash of the link holder's address: the contact's, or that of a single ticket's attendee.
 
-        Empty for a single ticket that was transferred before rules version 4, which did not store the hash.
+        Empty for a single ticket whose transfer did not store the hash.
         """
         if self.ticket_number is None:
             return self.registration.person

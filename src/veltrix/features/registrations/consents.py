@@ -183,7 +183,7 @@ def record_permissions(person: Person, form: Form, form_version: int, time: str 
 
 
 def add_unrecorded_consents(data: PersonalData, form: Form) -> None:
-    """Add a consent, as of the order, wherever an earlier release stored only the answer."""
+    """Add a consent, as of the order, wherever only the answer is stored."""
     for person in filter(None, (data.person, *data.tickets.values())):
         recorded = {consent.key for consent in person.consents}
         person.consents = person.consents + [

@@ -368,7 +368,7 @@ def _amount_minor(fact: Fact, paid_change_minor: int) -> int:
     """Return the amount to show for a fact: the amount kept as a fee or marked for refund, or else the net
     amount received.
 
-    Facts from old rules versions and from test mode have no journal entries, so `paid_change_minor` is used.
+    For a fact without journal entries, as in test mode, `paid_change_minor` is used.
     """
     assert fact.registration is not None, "only facts about a registration are loaded"
     if fact.registration.account is UNSET or fact.registration.is_test_mode:

@@ -44,7 +44,7 @@ def write_metadata(person: Person, changes: Mapping[str, str | None], author: Ac
 def organizers_metadata(registration: RegistrationOut) -> dict[str, str]:
     """Return the metadata that the organizer wrote.
 
-    A key from before 1.2.0 has no author. It counts only if the order was imported or paid elsewhere.
+    A key without a recorded author counts only if the order was imported or paid elsewhere.
     """
     authors = registration.metadata_authors or {}
     is_from_elsewhere = registration.source == Source.IMPORT or any(

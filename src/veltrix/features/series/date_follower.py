@@ -91,7 +91,7 @@ def _was_awaited(date: Event, change: _Change) -> bool:
     if date.status is EventStatus.CANCELLED and date.changed_ms <= change.stopped_ms:
         return False
     if not date.spec.has_date() and change.known_ms < change.stopped_ms:
-        return False  # release 1.1.0 let the sale end by itself at a postponed date's former start
+        return False  # the sale may have ended by itself at a postponed date's former start
     return date.status is not EventStatus.DRAFT and _planned_ms(date) <= change.known_ms
 
 

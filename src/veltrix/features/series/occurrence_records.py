@@ -27,7 +27,7 @@ async def series_records(queries: Queries, copier: RecordCopier, series: Series)
     views = [await queries.event(event_id) for event_id in event_ids[-_SERIES_COMPARED_DATES:]]
     by_date = [await copier.records_of(view.event) for view in views if view]
     counts = Counter(fingerprint for records in by_date for fingerprint in records)
-    # Release 1.1.0 copied messages for the people of earlier events as messages to everybody. Leave them out.
+    # Leave out stored copies of messages for the people of earlier events: such a copy goes to everybody.
     first = await queries.event(event_ids[0]) if event_ids else None
     messages = await copier.messages.of_event(first.event) if first else []
     advertisements = [message.value.body.texts for message in messages if message.value.body.earlier]

@@ -82,7 +82,7 @@ def planned_body(series: Series, planned_start: str) -> dict[str, Any]:
 
 
 def with_code_texts(spec: EventSpec, series: Series, hashes: KeyedHashes) -> EventSpec:
-    """Fill in the access codes' texts from the template. Before release 0.8, only hashes existed."""
+    """Fill in the texts of access codes that have only their hashes, from the template."""
     texts = [code["code"] for code in series.template.get("access_codes", ())]
     encrypted = {hashes.access_code(text): hashes.encrypt_code(sanitize_line(text)) for text in texts}
     codes = (
@@ -146,7 +146,7 @@ def _planned_and_current(
     planned = spec_of_body(_shifted_template(series, occurrence.at), hashes)
     current = with_code_texts(cached_event.event.spec, series, hashes)
     if current.programme == spec_of_body(series.template).programme:
-        planned = replace(planned, programme=current.programme)  # releases up to 1.0.0 did not shift it
+        planned = replace(planned, programme=current.programme)  # a stored programme may be unshifted
     # A start or end that was merely extended to cover the slots does not count as an edit.
     spanned = extended_to_last_slot(extended_to_first_slot(replace(planned, programme=current.programme)))
     unedited_times = {

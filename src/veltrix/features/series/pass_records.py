@@ -61,7 +61,7 @@ class PassSaleStore:
         return record is not None and record.value.new_date_ms > max(record.document.created_ms, too_late_ms)
 
     async def ended_before_update(self, sale: Event) -> bool:
-        """Whether the sale ended before Veltrix was upgraded to a release that keeps these records."""
+        """Whether the sale has ended without a record of that end."""
         record = await self.records.get(sale.organizer, sale.id)
         return record is None or record.document.created_ms > sale.spec.planned_end_ms()
 

@@ -115,7 +115,7 @@ class PassSaleSettings(msgspec.Struct):
     memberships: dict[str, str] = {}
     """The id of the membership list that a ticket type requires, by the type's key."""
     zone: str = ""
-    """The series' time zone; empty if release 1.2.0 or an earlier one stored these settings."""
+    """The series' time zone; empty if the stored settings lack it."""
 
     def pass_membership(self, visit_type_key: str) -> dict[str, Any] | None:
         """Return the `membership` of a pass. A visit needs no proof, so the purchase of the pass does."""

@@ -62,7 +62,7 @@ class SeriesSettings(msgspec.Struct, forbid_unknown_fields=True):
 class SeriesIn(msgspec.Struct, forbid_unknown_fields=True):
     """A new series. `event` is its first date, and the template for the others.
 
-    The dates get its access codes. `codes` overrides their texts, by id; a code from before release 0.8 is
+    The dates get its access codes. `codes` overrides their texts, by id; a code that has no text is
     left out unless it gets one. Default of `open`: whether the event takes registrations. The other fields
     are as in `changeSeries`.
     """

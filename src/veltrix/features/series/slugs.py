@@ -31,7 +31,7 @@ class SlugOwner(msgspec.Struct, frozen=True):
 
 
 def series_path(organizer: str, series_id: str, slug: str) -> str:
-    """Return the path of a series' public page. Series created by release 0.7.0 may not have a slug yet."""
+    """Return the path of a series' public page. A stored series may not have a slug yet."""
     return f"/series/{organizer}/{slug}" if slug else f"/e/{organizer}/{series_id}"
 
 

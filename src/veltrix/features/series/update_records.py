@@ -97,7 +97,7 @@ class SeriesUpdateParams(msgspec.Struct, omit_defaults=True):
     merged_occurrences: list[int] = []
     """The numbers of all occurrences of a merged update, including the manually edited ones.
 
-    They are not stored in `occurrences`, because a process of release 1.0.0 would overwrite the manual edits.
+    They are not in `occurrences`, whose manual edits an update overwrites.
     """
     overwritten: list[str] = []
     """The ids of the events whose manual edits the update overwrites."""

@@ -196,7 +196,7 @@ class TaskKind(StrEnum):
     # Tickets lack an answer that their type requires, as after a change of type through the API.
     MISSING_ANSWERS = "missing_answers", TaskSpec("/people")
     MISSING_FILES = "missing_files", TaskSpec("/answer-files")
-    # Earlier releases gave one tick to all dates of a booking, however each date worded the consent.
+    # A stored booking has one tick for dates that word the consent differently.
     UNSEEN_CONSENTS = "unseen_consents", TaskSpec("/console", detail=_series_title)
     UPLOADS_FULL = "uploads_full", TaskSpec("/answer-files", urgent=True)
     # A draw still waits for its public source of randomness, the beacon.
@@ -241,7 +241,7 @@ class TaskKind(StrEnum):
     TRANSFERS_ENDED = "transfers_ended", TaskSpec("/settings#payment", urgent=True)
     # The organizer issues invoices with VAT, but no priced ticket type has a rate.
     NO_VAT = "no_vat", TaskSpec("/vat", Role.OWNER, urgent=True)
-    # The update has repaired the VAT that release 1.1.0 had lost, and found invoices with wrong rates.
+    # The update has repaired lost VAT rates, and found invoices with wrong rates.
     REPAIRED_VAT = "repaired_vat", TaskSpec("/reports", detail=_repaired_amounts)
     WRONG_INVOICES = "wrong_invoices", TaskSpec("/reissue-invoices", urgent=True, detail=_vat_difference)
     # Test mode is on.

@@ -58,7 +58,7 @@ class NotificationState(msgspec.Struct):
     """Each watched event's tickets and sales at `summary_ms`, the time of the last summary."""
     summary_ms: int = 0
     counts_sales: bool = False
-    """False if `sold` has the places taken and the money held instead, as up to release 1.2.0."""
+    """False if the stored `sold` has the places taken and the money held instead."""
 
     def take_tasks(self, listing: TaskListing, now_ms: int) -> list[Task]:
         """Return the tasks that are due for a notification, and mark them as notified."""
@@ -86,7 +86,7 @@ class NotificationState(msgspec.Struct):
     def take_sales(self, listing: TaskListing, zone: str, now_ms: int) -> list[Sale]:
         """Return the sales since the last summary and record the new totals, at most once each morning.
 
-        The first call only records the totals, and so does the first call after an update from 1.2.0.
+        The first call only records the totals, and so does a call while `counts_sales` is false.
         """
         # Wait until the totals of every event have been computed at least once.
         has_all_totals = all(snapshot.counted_ms for snapshot in listing.snapshots.values())

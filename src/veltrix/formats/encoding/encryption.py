@@ -102,7 +102,7 @@ class Person(msgspec.Struct, omit_defaults=True):
     decline_note: str = ""
     combined: str = ""
     metadata_authors: dict[str, Actor] = {}
-    """Who wrote each key of `metadata`. Keys from before 1.2.0 have no author."""
+    """Who wrote each key of `metadata`. A stored key may have no author."""
 
     def calendar_uid_and_sequence(self, registration: str, sequence: int) -> tuple[str, int]:
         """The UID and SEQUENCE of the person's calendar entry, after the fact with this sequence number."""
@@ -217,7 +217,7 @@ class KeyedHashes:
 
     def access_codes(self, code: str) -> list[str]:
         """All possible hashes of an entered code, the most likely first."""
-        entered_spellings = (*code_spellings(code), _fold(code.strip()))  # release 0.1 used `_fold`
+        entered_spellings = (*code_spellings(code), _fold(code.strip()))  # some stored hashes use `_fold`
         spellings = dict.fromkeys((*entered_spellings, *code_variants(entered_spellings[0])))
         return [_hash(self._code, spelling.encode()) for spelling in spellings]
 

@@ -526,7 +526,8 @@ def encode_stored_spec(event: Event) -> bytes:
     """Encode the value of the ledger's `spec` column.
 
     The value also includes each field of the event that has no column, unless it has its default. New fields
-    cannot have columns, because processes of earlier releases write the same PostgreSQL row type.
+    cannot have columns, because during a rolling update the processes of two releases write the same
+    PostgreSQL row type.
     """
     encoded = encode_spec(event.spec)
     state = {

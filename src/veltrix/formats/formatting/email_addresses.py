@@ -102,9 +102,9 @@ def mailable_email(text: str) -> str | None:
 
 
 def stored_email_forms(text: str) -> tuple[str, ...]:
-    """The canonical form, then every other form under which release 0.1 may have stored the same address.
+    """The canonical form, then every other form under which the same address may be stored.
 
-    That release used IDNA 2003 for domains, where `straße.de` and `strasse.de` are the same. So data found
+    The other forms use IDNA 2003 for domains, where `straße.de` and `strasse.de` are the same. So data found
     under such an old form may belong to somebody else: compare the address in the encrypted data with
     `same_email`. The tuple starts with the old form if the address is not valid any more, and is empty if it
     never was. An address that was stored with an invisible character is found by the stored text.
@@ -308,7 +308,7 @@ def _in_unicode_3_2(char: str) -> bool:
     return unicodedata.ucd_3_2_0.category(char) != "Cn"
 
 
-# --- the form of release 0.1 ---
+# --- the form with IDNA 2003 ---
 
 _LEGACY_ADDRESS: Final = re.compile(
     r"[^\s\x00-\x1f\x7f()<>\[\]:;@\\,\"]{1,64}"
@@ -317,7 +317,7 @@ _LEGACY_ADDRESS: Final = re.compile(
 
 
 def _legacy_canonical(text: str) -> str | None:
-    """The canonical form of release 0.1. Hashes of it are stored, so this must never change."""
+    """The form with IDNA 2003. Hashes of it are stored, so this must never change."""
     text = text.strip()
     if len(text) > limits.EMAIL_MAX_CHARS or not _LEGACY_ADDRESS.fullmatch(text):
         return None

@@ -24,8 +24,7 @@ from veltrix.ports.vault import Vault
 async def find_buyer(queries: Queries, registration: Registration, order: str) -> BuyerContact | None:
     """Return the buyer of an order that has charges or payments in this registration.
 
-    Return None if the buyer transferred the ticket under version 10 or earlier of the business rules, which
-    did not record former holders.
+    Return None if the buyer's transfer of the ticket recorded no former holder.
     """
     if (contact := buyer_in(registration, order)) is not None or registration.account is UNSET:
         return contact

@@ -236,7 +236,8 @@ class CommandGateway:
     async def has_rules(self, partition: int, version: int) -> bool:
         """Return whether the partition is processed with at least this version of the business rules.
 
-        During a rolling upgrade, it may still use an older version, which cannot read newer commands.
+        A new partition has no version until its first decision. During a rolling upgrade or under a pin, a
+        partition has the base version, which cannot read newer commands.
         """
         progress = self.progress[partition]
         if progress.rules_version < version and (head := await self._queries.head(partition)) is not None:

@@ -56,7 +56,7 @@ _LEGACY_LOG_MESSAGES: Final = {
     ("work_not_read", WorkKind.SERIES): "series_not_read",
     ("work_not_read", WorkKind.WALLET_PASS): "wallets_not_read",
 }
-"""Log message names of earlier releases, kept because operators may search for them."""
+"""Log message names that must stay, because operators may search for them."""
 
 
 def problem_code(error: Exception) -> str:

@@ -305,7 +305,7 @@ class JobRunner:
         return record
 
     async def _resume_if_given_up(self, record: Record[Job]) -> Record[Job]:
-        """Resume a job that release 0.7.0 or earlier marked as failed during an outage.
+        """Resume a stored job that is marked as failed only because of an outage.
 
         This happens only when the request is repeated, because the organizer may have finished the work
         manually.
@@ -595,7 +595,7 @@ class JobRunner:
 
     async def _schedule_retry(self, record: Record[Job], error: Exception) -> None:
         job = deepcopy(record.value)
-        job.problem, job.attempts = problem_code(error), 0  # release 0.7.0 fails a job at 8 attempts
+        job.problem, job.attempts = problem_code(error), 0  # `attempts` counts only crashes
         due_ms = await self._retries.record_failure(WorkKind.JOB, record.document, error)
         await self._save(record, job, JobStatus.WAITING, due_ms=due_ms)
 

@@ -243,7 +243,7 @@ class Stalls:
     async def _stall_if_still_failing(self, kind: WorkKind, failures: Record[Failures]) -> Stall | None:
         """Return the stall for a failure record, or None if the work is no longer being retried.
 
-        A request or an older release can finish work without clearing its failures.
+        A request can finish work without clearing its failures.
         """
         work = await self._documents.document(failures.document.organizer, DOCUMENT_KINDS[kind], failures.id)
         if work is None or not 0 < work.due_ms <= self._clock.now_ms() + _NEXT_TRY_MS:

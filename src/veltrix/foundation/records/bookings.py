@@ -57,7 +57,7 @@ class Booking(msgspec.Struct):
     request: str = ""
     """A keyed hash of the request body.
 
-    Empty if written by release 0.7.0, which reserves all occurrences concurrently.
+    Empty in a stored booking that has requested the holds of all occurrences at once.
     """
     progress_ms: int = 0
     """When the latest seat reservation was observed."""

@@ -98,7 +98,7 @@ class BrandingStore:
 
     async def aliases(self) -> tuple[str, ...]:
         """Return the aliases of the only organizer that can have any. Cached for a few seconds."""
-        # Up to release 1.0.0, this name was meant for the test events of `veltrix doctor`. An organization
+        # This name is meant for the test events of `veltrix doctor`. An organization
         # that has it can show an alias instead.
         return (await self._cache.get(FORMER_CANARY_ORGANIZER, _ORGANIZER_RECORD_ID)).aliases
 

@@ -30,7 +30,7 @@ class Creators:
         return caller.id if caller.is_member else await self.find(caller.organizer, caller.id)
 
     async def find(self, organizer: str, resource_id: str) -> str | UnsetType:
-        """Return the creator's id. Resources from the command line or from before 1.1.0 have none."""
+        """Return the creator's id. It may be unrecorded, as for resources from the command line."""
         record = await self._records.get(organizer, resource_id)
         return UNSET if record is None else record.value
 

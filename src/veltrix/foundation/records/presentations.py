@@ -36,9 +36,9 @@ class StoredPresentation(msgspec.Struct, frozen=True, omit_defaults=True):
     overrides: tuple[str, ...] = ()
     """The fields in which an occurrence differs from its series."""
     section_edits: SectionEdits | None = None
-    """None in the records of release 1.2.0, in which one changed card overrides all sections."""
+    """None in stored records in which one changed card overrides all sections."""
     first_sections: tuple[Section, ...] | None = None
-    """A series' sections before their first change since release 1.2.0; None until that change.
+    """A series' sections before the first change that this field records; None until then.
 
     An occurrence without `section_edits` has edited the sections in which it differs from these.
     """

@@ -87,7 +87,7 @@ class DiscountOut(msgspec.Struct):
 class AccessCodeOut(msgspec.Struct):
     """An access code. `used` is null if it is not known yet.
 
-    `code` is its text. Codes from before release 0.8 lack it.
+    `code` is its text, unless only its hash is stored.
     """
 
     id: str

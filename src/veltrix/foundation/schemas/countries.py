@@ -24,10 +24,10 @@ def country_names(language: str) -> dict[str, str]:
 
 
 def frozen_country_name(code: str, language: str) -> str:
-    """Return a country's name as of release 0.7.0, or "" for an unknown code.
+    """Return a country's unchanging name, or "" for an unknown code.
 
     Babel's names change between its versions, but an invoice stores only the code and must always look the
-    same, and exported lists must remain readable. Languages added after 0.7.0 use Babel's current names.
+    same, and exported lists must remain readable. Languages without frozen names use Babel's current names.
     """
     return _frozen_names().get(code, {}).get(language) or country_names(language).get(code, "")
 

@@ -176,7 +176,7 @@ def _with_days(
 def _keeps_legacy_codes(
     current: EventSpec | None, codes: tuple[AccessCode, ...], batches: tuple[CodeBatch, ...]
 ) -> bool:
-    """Return whether the event keeps the first release's code rules, under which batches do nothing.
+    """Return whether the event keeps codes that lock the whole event, with which batches do nothing.
 
     Editing another setting must not change how old codes work, or let an inactive batch lock the sale.
     """

@@ -1,8 +1,8 @@
 """The API bodies of events, and their conversion from `EventSpec`; `event_parsing` converts the other way.
 Docstrings of the bodies are published in the OpenAPI description.
 
-Fields of `EventIn` that are `UNSET` by default were added after the first release. Without them a request has
-the same fingerprint as before, so that it can be retried across an upgrade.
+A new field of `EventIn` is `UNSET` by default. A request without it then keeps its fingerprint, and can be
+retried across an upgrade.
 """
 
 from __future__ import annotations

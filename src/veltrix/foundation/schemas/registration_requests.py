@@ -4,7 +4,7 @@ The `check_` functions return or yield faults (errors in single fields) and do n
 malformed or oversized bodies, and answers that do not fit the form. The processing service applies the
 business rules later.
 
-Fields that default to `UNSET` were added after the first release. Omitting them keeps a request's idempotency
+A new field defaults to `UNSET`. Omitting it keeps a request's idempotency
 fingerprint unchanged, so that it can be retried across an upgrade.
 """
 
@@ -140,7 +140,7 @@ class Buyer(msgspec.Struct, forbid_unknown_fields=True):
     country: CountryCode = ""
     vat_id: Line = ""
     order: Annotated[Line, Meta(examples=["PO 7781"])] = ""
-    leitweg_id: Line | UnsetType = UNSET  # without it, requests keep the fingerprint of earlier releases
+    leitweg_id: Line | UnsetType = UNSET  # a default would change the fingerprints of requests
     region: Line | UnsetType = UNSET
 
 

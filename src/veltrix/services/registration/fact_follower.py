@@ -87,7 +87,7 @@ class FactFollower:
         12 was published, and that fact has still not arrived at the next poll, it counts as lost.
         """
         self._gateway.record_progress(head.partition, head.next_offset)
-        # The gateway must know the version of the business rules to accept orders while the ledger is down.
+        # The gateway must know the partition's rules version to accept orders while the ledger is down.
         self._gateway.progress[head.partition].record_rules_version(head.rules_version)
         awaited_seq = self._awaited_seq.get(head.partition, 0)
         if awaited_seq and self._next_expected.get(head.partition, 0) <= awaited_seq:

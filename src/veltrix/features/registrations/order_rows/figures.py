@@ -119,7 +119,8 @@ def rows_outdated_by(before: Event, after: Event) -> Label:
     """Return the label of the rows that must be computed again after their event changed.
 
     If the change affects the validity of tickets, these are all rows. Otherwise they are those with a refund
-    owed: old rules did not store the refunds that they promised, so these follow any change of the terms.
+    owed: an order without an account stores no promised refund, so its refund follows any change of the
+    terms.
     """
     return Label.REFUND_OWED if _validity(before) == _validity(after) else Label.ORDER
 

@@ -216,8 +216,8 @@ class BookingCoordinator:
                     booking.progress_ms = self._ports.clock.now_ms()
                 else:
                     occurrence.refusal = (decision.refusal or Refusal.QUARANTINED).value
-            # Holds are requested one at a time, so later ones cannot have been decided yet. Bookings of
-            # release 0.7.0, which have no `request` hash, requested all holds at once.
+            # Holds are requested one at a time, so later ones cannot have been decided yet. A stored booking
+            # without a `request` hash has requested all holds at once.
             if booking.request and not occurrence.registration:
                 return
 
@@ -438,7 +438,7 @@ class BookingCoordinator:
 def _undecided(booking: Booking) -> list[BookingEntry]:
     """The occurrences whose holds may still be granted, in the order in which all bookings request them: by
     event id, which unlike a start time never changes. Nothing is requested after a refusal."""
-    # Bookings of release 0.7.0 have no `request` hash. They requested all holds at once, so other holds may
+    # A stored booking without a `request` hash has requested all holds at once, so other holds may
     # still be granted after a refusal.
     if booking.request and any(occurrence.refusal for occurrence in booking.dates):
         return []

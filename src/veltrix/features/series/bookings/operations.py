@@ -527,7 +527,7 @@ def _can_continue(booking: Booking, request_hash: str) -> bool:
 
 def _retriable_event(booking: Booking) -> str:
     """Return the id of an event whose refusal may justify another attempt, or "" if there is none."""
-    # A booking without a `request` hash is from release 0.7.0, and is never retried. `retried` and `sold_out`
+    # A booking without a `request` hash is never retried. `retried` and `sold_out`
     # mean that the question is already decided.
     if not booking.request or booking.retried or booking.sold_out:
         return ""

@@ -39,7 +39,7 @@ def gift_sale_title(sale_title: Mapping[str, Any]) -> dict[str, Any]:
 def series_title_in(sale_title: str, language: str) -> str:
     """Extract the series' title from a title that `pass_sale_title` generated.
 
-    If the current translation does not match, assume the format of earlier releases: "<series title>:
+    If the current translation does not match, assume the other stored format: "<series title>:
     <text>".
     """
     before, _, after = _pass_words(language)["title"].partition("{title}")

@@ -259,8 +259,8 @@ class PassSaleSync:
     async def _settings_at_end(self, sale: Event, series: Series) -> PassSaleSettings | None:
         """Return the settings that an ended sale really inherited.
 
-        Release 1.1.0 recorded later changes as synced although the ended sale refused them. For such a sale,
-        the settings are read from the last unedited occurrence that started by the sale's end.
+        If the sale has no record of its end, later changes may count as synced although it refused them. For
+        such a sale, the settings are read from the last unedited occurrence that started by the sale's end.
         """
         if await self._store.pass_sales.ended_before_update(sale):
             for occurrence in reversed(series.dates):

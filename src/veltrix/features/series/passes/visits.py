@@ -149,7 +149,7 @@ class VisitStore:
     async def paid_for(self, queries: Queries, organizer: str, ticket: Registration) -> bool:
         """Return whether a pass paid for a ticket that has no `visit` reference.
 
-        Before version 12 of the business rules, a ticket lost that reference when it was transferred.
+        A stored ticket may have lost that reference when it was transferred.
         """
         # A ticket that a pass pays for has no price of its own.
         if ticket.is_donation or ticket.tickets(with_ended=True)[0].price_minor:

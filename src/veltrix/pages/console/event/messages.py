@@ -327,7 +327,7 @@ def _locale(visitor: Visitor, event: EventOut, message: MessageOut) -> str:
 async def _sample_body(visitor: Visitor, event: EventOut, message: MessageOut) -> Markup:
     """Render the message for a sample recipient.
 
-    Fall back to the text as typed if the API rejects it, as it may for a message saved by an earlier release.
+    Fall back to the text as typed if the API rejects it, as it may for a stored message.
     """
     locale = _locale(visitor, event, message)
     path = f"/v1/events/{event.id}/message-preview"

@@ -275,8 +275,6 @@ def _parse_design(visitor: Visitor, event: EventOut, kind: str, fields: Fields) 
         }
         if min_days := fields.get("min_days", "").strip():
             design_values["min_days"] = whole_number(min_days) or min_days  # the API refuses anything else
-        if not design_values["released"]:  # earlier releases cannot read the field
-            del design_values["released"]
     if kind == "lists":
         keys = [question.key for question in event.form.questions if fields.get(f"column.{question.key}")]
         if len(keys) > limits.PRINTED_ANSWERS_MAX:

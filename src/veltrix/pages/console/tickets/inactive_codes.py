@@ -1,4 +1,4 @@
-"""The dialog that activates single-use codes that an earlier release stored without effect."""
+"""The dialog that activates single-use codes that are stored without effect."""
 
 from __future__ import annotations
 

@@ -314,7 +314,7 @@ def _refund_notes(refunds: Mapping[str, int], currency: str, fmt: Formatter) -> 
 def _sent_refunds(statement: Statement, zone: str, fmt: Formatter) -> Iterator[str]:
     """Yield one sentence per day and refund method.
 
-    Refunds from older releases have no date, and are skipped.
+    Refunds that have no recorded date are skipped.
     """
     amounts = Counter[tuple[str, str]]()
     for refund in sorted(statement.sent_refunds, key=lambda refund: refund.at_ms):

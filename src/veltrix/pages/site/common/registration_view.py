@@ -316,9 +316,7 @@ class RegistrationViewBuilder:
         return self._signer.invitation(order.event, order.invitation, order.person)
 
     def _has_late_slots(self) -> bool:
-        """Return whether the event has ended but still has upcoming slots, which older rules versions
-        allowed.
-        """
+        """Return whether the event has ended but still has upcoming slots, as a stored event may."""
         spec = self._event.spec
         is_cancelled = self._event.status is EventStatus.CANCELLED
         has_slots_left = not extended_to_last_slot(spec).has_ended(self._now_ms)

@@ -69,7 +69,7 @@ class TransferredTickets:
     async def _split_from(self, source: OrderPart, *, is_origin: bool) -> list[OrderPart]:
         """Find the registrations that transfers split off from `source`.
 
-        Business rules up to version 10 did not record who transferred a ticket. Such transfers are found only
+        Transfers that did not record who made them are found only
         if the original buyer made them directly from their own registration (`is_origin`).
         """
         parts = []
@@ -81,7 +81,7 @@ class TransferredTickets:
             if any(buyer.order == source.order for buyer in buyers):
                 parts.append(OrderPart(source.event, received, source.order))
             elif is_origin and is_first_buyer(source.registration, source.order):
-                # `previous_order` supplies an order id for the buyer whom the old rules did not record.
+                # `previous_order` supplies an order id for the buyer whom the transfer did not record.
                 parts.append(OrderPart(source.event, received, previous_order(received)))
         return parts
 
@@ -89,7 +89,7 @@ class TransferredTickets:
         """Find the registration that replaced `source` in a rebooking, if the buyer's money is involved."""
         account = source.registration.account
         order = source.order
-        # Registrations from older business rules have no `account` that would name their replacement.
+        # A registration without an `account` does not name its replacement.
         if account is UNSET:
             organizer = source.event.organizer
             rebooked = await self._booked_occurrences.current_registration(organizer, source.registration.id)
