@@ -312,7 +312,7 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
     payers = payment_totals.payers - unsent.registrations
     # `choice` names the confirmation's extra field and its label. Without `options`, it offers no list.
     choice = "return_money"
-    options = await _refund_options(visitor, event, impact, payment_totals, money)
+    options = _refund_options(visitor, impact, payment_totals, money)
     if _is_full_refund_promised(event, now_ms):
         if not options:
             fields, choice = fields | {"return_money": "1"}, "return_promised"  # the organizer has no choice
@@ -342,8 +342,8 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
     )
 
 
-async def _refund_options(
-    visitor: Visitor, event: EventOut, impact: CancellationImpact, totals: PaymentTotals, full_refund: str
+def _refund_options(
+    visitor: Visitor, impact: CancellationImpact, totals: PaymentTotals, full_refund: str
 ) -> list[tuple[str, str]]:
     """Return the refunds to choose from, smallest first, if there are used tickets or donations."""
     words = visitor.text["questions"]["choices"]

@@ -73,8 +73,9 @@ class AddPersonPages(PageGroup):
             )
         return visitor.redirect(f"/console/events/{event.id}/people/{registered.registration.id}", "added")
 
+    @staticmethod
     async def _order_body(
-        self, visitor: Visitor, event: EventOut, fields: Fields, quantity: int
+        visitor: Visitor, event: EventOut, fields: Fields, quantity: int
     ) -> dict[str, object]:
         """Return the API's request. Only the first ticket gets the answers and the chosen seat."""
         type_key = fields.get("category", "")

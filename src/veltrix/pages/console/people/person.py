@@ -175,7 +175,7 @@ def _check_refund(visitor: Visitor, order: Order, fields: Fields) -> None:
         raise invalid_body(FieldFault("/amount_minor", fault, {"most": maximum}))
 
 
-async def _refundable_tickets(visitor: Visitor, order: Order) -> list[tuple[int, str, str]]:
+def _refundable_tickets(visitor: Visitor, order: Order) -> list[tuple[int, str, str]]:
     """Return the number, label and price of each item to which a partial refund can be attributed.
 
     The list is empty unless there are several such items.
@@ -211,7 +211,7 @@ async def _confirmation(
             # Ticking `cost_less` lowers the order's price by the refund. Otherwise the amount is due again.
             choice = "cost_less" if action == "paid" else ""
             if action in ("paid", "give_back") and abs(amount) < balance.paid_minor:
-                tickets = await _refundable_tickets(visitor, order)
+                tickets = _refundable_tickets(visitor, order)
         elif confirmation_name in ("refund", "give_back") and abs(amount) < balance.paid_minor:
             confirmation_name += "_part"  # the event is cancelled, so the rest becomes a fee
     note = await _confirmation_note(visitor, order, fields, queries, confirmation_name)
@@ -311,7 +311,7 @@ async def _describe_price_change(visitor: Visitor, order: Order, fields: Fields,
     view = await queries.event(order.event.id)
     stored = await queries.registration(order.registration.id)
     describe = describe_change if fields["action"] == "move" else describe_end
-    return await describe(visitor, view.event, stored, fields) if view and stored else ""
+    return describe(visitor, view.event, stored, fields) if view and stored else ""
 
 
 def _is_paid_elsewhere(order: Order, number: str) -> bool:

@@ -18,7 +18,7 @@ from veltrix.pages.console.people.order import Order
 from veltrix.ports.queries import Queries
 
 
-async def describe_change(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> str:
+def describe_change(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> str:
     """Describe the price difference; empty unless the form names an active ticket and a different type."""
     target = event.spec.ticket_type(fields.get("category", ""))
     ticket = active_ticket(registration, whole_number(fields.get("seat", "")) or 0)
@@ -61,7 +61,7 @@ def end_options(visitor: Visitor, event: Event, registration: Registration, fiel
     return labels
 
 
-async def describe_end(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> str:
+def describe_end(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> str:
     """Describe what ending a ticket means. Raises `Problem` unless the ticket can end from the form's day."""
     labels = end_options(visitor, event, registration, fields)
     day = event.spec.day(fields.get("from_day"))
