@@ -7,7 +7,6 @@ cluster has no conditions, because its ledger cannot get further such decisions.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Final
 
 from veltrix.adapters.etcd import EtcdClient
@@ -19,13 +18,11 @@ from veltrix.domain.limits import BASE_RULES
 from veltrix.domain.outcomes import Decision
 from veltrix.formats.manual import MANUAL
 from veltrix.ports.errors import Mismatch
-from veltrix.ports.history import Seal
 from veltrix.ports.ledger import PartitionHead
 from veltrix.ports.settings import SettingsDocument
 from veltrix.services.processing.sealing import needs_seal
 
 _PIN: Final = "processing.rules_version"
-_HAS_SEALS: Final = "SELECT WHERE to_regclass('ledger.seals') IS NOT NULL"
 _BACKUP_AFTER: Final = "SELECT FROM ledger.backups WHERE finished_at > to_timestamp($1::bigint / 1000.0)"
 
 
@@ -52,7 +49,7 @@ async def require_ready_for_update(etcd: EtcdClient, postgres: Postgres) -> None
     if pin := _outdated_pin(await SavedSettings(etcd, postgres).newest()):
         raise NotReady(f"{_PIN} is pinned at {pin}", f"run: veltrix cluster settings set {_PIN}={BASE_RULES}")
     ledger, tables = PostgresLedger(postgres), PostgresTables(postgres)
-    heads = await _unsealed(ledger, await ledger.seals() if await tables.read(_HAS_SEALS) else {})
+    heads = await _unsealed(ledger)
     for head in heads:
         if head.rules_version < BASE_RULES:
             raise NotReady(
@@ -71,7 +68,7 @@ async def require_ready_for_update(etcd: EtcdClient, postgres: Postgres) -> None
 
 async def require_sealed(ledger: PostgresLedger) -> None:
     """Raise `Mismatch` if a partition has decisions of older rules that no seal covers."""
-    if heads := await _unsealed(ledger, await ledger.seals()):
+    if heads := await _unsealed(ledger):
         raise Mismatch(
             f"partition {heads[0].partition} has decisions of rules below {BASE_RULES} that are not sealed; "
             "run: veltrix cluster prepare"
@@ -95,9 +92,9 @@ def _outdated_pin(settings: SettingsDocument) -> int | None:
     return pin if isinstance(pin, int) and pin < BASE_RULES else None
 
 
-async def _unsealed(ledger: PostgresLedger, seals: Mapping[int, Seal]) -> list[PartitionHead]:
+async def _unsealed(ledger: PostgresLedger) -> list[PartitionHead]:
     """Return the partitions in which a decision of older rules follows the seal, or comes first."""
-    unsealed = []
+    seals, unsealed = await ledger.seals(), []
     for head in await ledger.heads():
         end_offset = seals[head.partition].end_offset if head.partition in seals else 0
         if any(map(needs_seal, await ledger.decisions(head.partition, end_offset, 1))):

@@ -328,6 +328,29 @@ NEW_IN_TEMPLATES = ExpectedChange(
 )
 CORRECTED = [
     NEW_IN_TEMPLATES,
+    ExpectedChange(
+        "A job's command waits for supported rules before it enters the log.",
+        r"/v1/events/\w+/seats",
+        "in_line",
+        1,
+        0,
+    ),
+    ExpectedChange(
+        "A refund file of 0.7.0 waits until commands are decided, which reserve its money.",
+        r"/v1/events/\w+/refund-files/refund-(64fd48fb|b328d595|fab81883|7a836052)\w+",
+        "CstmrCdtTrfInitn",
+        today=None,
+    ),
+    *(
+        ExpectedChange(
+            "A cancelled order of 0.7.0 is charged until its fee is set, as after every earlier update.",
+            r"/v1/registrations/reg_01a2b1[34]\w+/invoices",
+            field,
+            before,
+            today,
+        )
+        for field, before, today in (("may_ask", False, True), ("total_minor", 0, 19900))
+    ),
     *(
         ExpectedChange(
             "The preview counted a person with several orders once for each order.",

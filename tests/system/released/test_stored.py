@@ -38,6 +38,7 @@ from tests.support.filling.served import (
 )
 from tests.support.moving.prepared import Cluster
 from tests.support.notification.mail_server import MailServer, serving
+from tests.support.paths import RELEASED
 from tests.support.platform import EVENT, new_idempotency_key, order_body
 from tests.support.released.questions import schema_violations
 from tests.support.released.stored import (
@@ -56,7 +57,7 @@ from tests.support.released.stored import (
 )
 from tests.support.released.write import PARTITIONS, write_embedded
 from tests.support.released.write_incident import incident_settings
-from veltrix.adapters.kafka import inspect_topics
+from veltrix.adapters.kafka import KafkaFeed, KafkaLog, inspect_topics
 from veltrix.adapters.kafka.log_copy import LogCopy
 from veltrix.adapters.postgres import PostgresNotices
 from veltrix.adapters.postgres.roles import OWNER
@@ -64,10 +65,13 @@ from veltrix.app.data_directory import DataDirectory
 from veltrix.app.engines import ServiceKind, kafka_settings
 from veltrix.app.prepare import prepare
 from veltrix.config import Config
+from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.ops.backup import back_up
 from veltrix.ops.restoring.backup_copy import copy_backup
 from veltrix.ops.restoring.restore import restore as complete_restore
 from veltrix.ops.stores import audit
+from veltrix.ports.errors import Mismatch
+from veltrix.ports.log import Record
 
 Headers = dict[str, str]
 EXTERNAL_SETTINGS = SETTINGS.format(url="http://127.0.0.1:1", client="veltrix", secret="s3cret")
@@ -182,6 +186,27 @@ async def test_released_data_is_backed_up_before_its_seal_and_restored(
         await run_audit(config)
 
 
+@pytest.mark.parametrize("release", [Release(RELEASED / "0.7.0")], ids=["0.7.0"])
+async def test_unreserved_refund_files_read_the_same_once_commands_are_decided(
+    release: Release, embedded_settings: str, tmp_path: Path
+):
+    recorded = {
+        request: response
+        for request, response in release.answers("embedded").items()
+        if "/refund-files/" in request.path and "CstmrCdtTrfInitn" in response
+    }
+    assert recorded
+    async with moved_clock() as clock:
+        clock.set(release.time_ms("embedded"))
+        config = config_of(tmp_path, embedded_settings)
+        release.unpack_embedded(config.data.directory)
+        users = {ORGANIZER: bearer(await new_key(config, ORGANIZER, FULL_SCOPES))} | release.users("embedded")
+        async with served(config) as connect:
+            await assert_can_register(connect(**users[ORGANIZER]))
+            today = await fetch_responses(connect, users, [Question(*request) for request in recorded])
+    assert today == recorded
+
+
 @pytest.mark.slow
 async def test_test_payments_that_a_release_booked_as_real_are_reversed(tmp_path: Path):
     """Once Stripe reports the payments of 0.9.0 as tests, its journal has no online money left."""
@@ -273,6 +298,31 @@ async def test_released_cluster_data_reads_the_same_and_accepts_registrations(
             async with run_in_cluster(config, ServiceKind.PROCESSING):
                 await assert_can_register(connect(**organizer))
         assert await run_audit(config) > command_count
+
+
+@pytest.mark.parametrize("release", [Release(RELEASED / "0.3.0")], ids=["0.3.0"])
+@pytest.mark.parametrize("was_answered", [False, True])
+async def test_a_cluster_restore_decides_only_unanswered_commands_of_sealed_rules(
+    release: Release, cluster: Cluster, was_answered: bool
+):
+    """The log has one command more than the ledger. A published fact shows that it was answered."""
+    settings = kafka_settings(cluster.config, "tests")
+    heads_query = "SELECT next_offset, next_seq FROM ledger.partitions WHERE partition = 0"
+    [(offset, seq)] = await cluster.sql(heads_query)
+    log = await KafkaLog.open(settings, generation=0)
+    await log.append(0, Record(release.commands()[0][-1].value))
+    await log.close()
+    if was_answered:
+        fact = NumberedFact(0, seq, offset, "", 0, "", Fact(FactKind.EVENT_CHANGED, "", ORGANIZER))
+        feed = await KafkaFeed.open(settings, listen=False)
+        await feed.publish(0, [fact], offset + 1)
+        await feed.close()
+        with pytest.raises(Mismatch, match="restore a newer backup of PostgreSQL"):
+            await complete_restore(cluster.config, lambda *_: None)
+        assert [tuple(row) for row in await cluster.sql(heads_query)] == [(offset, seq)]
+    else:
+        report = await complete_restore(cluster.config, lambda *_: None)
+        assert (report.audit, [command.offset for command in report.undecided_commands]) == ("PASS", [offset])
 
 
 @pytest.fixture(params=INCIDENTS, ids=lambda incident: incident.folder.parent.name)

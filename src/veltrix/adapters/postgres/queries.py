@@ -115,6 +115,7 @@ _DECISIONS: Final = f"""
 SELECT {DECISION_COLUMNS} FROM ledger.decisions d
 WHERE d.partition = $1 AND d."offset" >= $2 ORDER BY d."offset" LIMIT $3
 """
+_HAS_SEALS: Final = "SELECT to_regclass('ledger.seals') IS NOT NULL"
 _SEALS: Final = "SELECT partition, base_rules, end_offset, sha256 FROM ledger.seals ORDER BY partition"
 # When the command at log offset $2 was committed, and when fact number $3 was published.
 _TIMES: Final = """
@@ -380,7 +381,9 @@ class PostgresQueries:
         return await with_facts([decision_of(row) for row in rows], read_facts)
 
     async def seals(self) -> dict[int, Seal]:
-        return {row[0]: Seal(*row) for row in await self._rows(_SEALS)}
+        """A database that awaits its migration has none, and can still be audited."""
+        rows = await self._rows(_SEALS) if await self._value(_HAS_SEALS) else []
+        return {row[0]: Seal(*row) for row in rows}
 
     async def quarantined(self, partition: int) -> dict[int, str]:
         """Return the error details, by log offset, of the commands whose processing raised an error."""

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import random
+import sqlite3
+from contextlib import closing
 from pathlib import Path
 
 from tests.support.moving.killed import KILLED, CommandResult, veltrix
@@ -53,6 +55,9 @@ async def test_killed_move_never_leaves_both_source_and_target_usable(
             assert f"veltrix move --data {data.path} --config {cluster.file}" in refused.output
     assert result.code == 0, result.output
     assert (source_usable, target_usable) == (False, True)
+    with closing(sqlite3.connect(data.path / "ledger.db")) as source:
+        seals = source.execute("SELECT * FROM seals").fetchall()
+    assert [tuple(row) for row in await cluster.sql("SELECT * FROM ledger.seals")] == seals != []
     repeated = await move()
     assert repeated.code == 0, repeated.output
     assert "was moved into this cluster before" in repeated.output, repeated.output
