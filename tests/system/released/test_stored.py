@@ -295,7 +295,7 @@ async def test_released_cluster_data_reads_the_same_and_accepts_registrations(
         async with run_in_cluster(config, ServiceKind.REGISTRATION) as connect:
             await assert_same_responses(release, "cluster", connect, organizer, every)
             clock.set(clock.now_ms())  # resume the stopped clock
-            async with run_in_cluster(config, ServiceKind.PROCESSING):
+            async with run_in_cluster(config, ServiceKind.PROCESSING, ServiceKind.TICKER):
                 await assert_can_register(connect(**organizer))
         assert await run_audit(config) > command_count
 

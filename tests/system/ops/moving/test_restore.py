@@ -41,6 +41,7 @@ from veltrix.app.prepare import prepare
 from veltrix.app.saved_settings import SavedSettings
 from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, ErasePerson, OpenEvent, Register
 from veltrix.domain.identifiers import command_id, first_offset
+from veltrix.domain.limits import BASE_RULES
 from veltrix.domain.orders.registration import EncryptedPayload
 from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import Person, encrypt_person
@@ -495,7 +496,8 @@ async def test_postgres_alone_is_enough_to_recover(cluster: Cluster, kafka_broke
     """After Kafka and etcd are lost, the settings are back, and a sale, an erasure and an audit succeed."""
     key = await cluster.key()
     topics = kafka_settings(cluster.config, "test")
-    assert (await cluster.veltrix("cluster", "settings", "set", "processing.rules_version=12"))[0] == 0
+    pin = f"processing.rules_version={BASE_RULES}"
+    assert (await cluster.veltrix("cluster", "settings", "set", pin))[0] == 0
     async with connect_engines(cluster) as clients:
         await clients.etcd.run(raise_epoch, clients.etcd, 5)
     async with _serving(cluster, key) as (url, organizer):
@@ -518,7 +520,9 @@ async def test_postgres_alone_is_enough_to_recover(cluster: Cluster, kafka_broke
         await _until_listed(organizer, registrations_path, "Greta")
         await organizer.post(f"/v1/events/{event}/erasures", json={"email": "greta@example.org"})
         await _until_listed(organizer, registrations_path, "Greta", listed=False)
-    assert await cluster.sql("SELECT DISTINCT epoch, rules_version FROM ledger.partitions") == [(6, 12)]
+    assert await cluster.sql("SELECT DISTINCT epoch, rules_version FROM ledger.partitions") == [
+        (6, BASE_RULES)
+    ]
     code, out, err = await cluster.veltrix("audit")
     assert code == 0, out + err
     assert "checkpoint" in out, out + err
@@ -533,7 +537,7 @@ async def test_an_empty_etcd_needs_only_a_new_epoch(cluster: Cluster) -> None:
         await clients.etcd.run(raise_epoch, clients.etcd, 5)
         event = await clients.create_event("e")
         etcd_settings = EtcdClusterSettings(clients.etcd)
-        pinned_settings = SettingsDocument(version=1, values={"processing.rules_version": 12})
+        pinned_settings = SettingsDocument(version=1, values={"processing.rules_version": BASE_RULES})
         await etcd_settings.set(pinned_settings)
         postgres = await open_postgres(cluster.config, "test", "veltrix_processing", clients.stack)
         async with (

@@ -21,13 +21,13 @@ from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import Platform, new_idempotency_key, order_body
 from veltrix.adapters.sqlite.clock import WallClock
 from veltrix.adapters.sqlite.lock import DataDirectoryLock
+from veltrix.domain import limits
 from veltrix.ops.restore_check import check_restore
 from veltrix.ops.restoring.restore import adopt_log, resolve_held_notices, restore
 from veltrix.ops.stores import links_signer
 from veltrix.ports.errors import Mismatch
 
-PINNED_RULES = "[processing]\nrules_version = 10\n"
-"""Settings that keep the decision rules at version 10, in which credit notes get no new number range."""
+PINNED_RULES = f"[processing]\nrules_version = {limits.BASE_RULES}\n"
 LARGE_EVENT = TRANSFER_PAYMENT | {"slug": "gala", "pools": [{"key": "main", "capacity": 50}]}
 RANGE_PREFIX = r"GALA-[0-9A-Z]{6}-"
 DAY_S = 86_400
@@ -144,25 +144,18 @@ async def test_adopting_a_new_log_starts_a_new_invoice_number_range(site):
 
 
 @pytest.mark.parametrize("is_pinned", [False, True])
-async def test_restore_under_old_rules_warns_of_repeated_numbers_only_if_pinned(site, is_pinned):
-    """Unpinned, the restore adopts the new rules.
-
-    Pinned, new invoices get a new range but credit notes do not.
-    """
+async def test_invoices_and_credit_notes_get_a_new_range_under_both_rules_versions(site, is_pinned):
     site.config = config_of(site.directory, PINNED_RULES)
     async with site.running():
         event = await site.open_event(**LARGE_EVENT)
         ada = await site.buy(event, "Ada")
     site.back_up()
     site.config = config_of(site.directory, PINNED_RULES if is_pinned else "")
-    report = await site.restore()
-    assert ("repeated_numbers" in [item.kind for item in report.open_items]) is is_pinned
+    await site.restore()
     async with site.running():
         assert re.fullmatch(f"{RANGE_PREFIX}0002", await site.sell(event, "Bo"))
         await RefundFileClient(site, event).cancel(ada)
-        assert re.fullmatch(
-            "GALA-0003" if is_pinned else f"{RANGE_PREFIX}0003", (await site.invoice_numbers(ada))[1]
-        )
+        assert re.fullmatch(f"{RANGE_PREFIX}0003", (await site.invoice_numbers(ada))[1])
 
 
 async def test_lost_tickets_and_references_belong_to_nobody(site):
