@@ -52,6 +52,7 @@ from tests.support.released.stored import (
     ExpectedChange,
     Release,
     RequestKey,
+    differences,
     fetch_responses,
     unexplained_differences,
 )
@@ -137,8 +138,8 @@ async def assert_same_responses(
     }
     requests = [Question(*request, pages.get(request, [])) for request in recorded]
     today = await fetch_responses(connect, users, requests)
-    differences = unexplained_differences(recorded, today)
-    assert not differences, f"if these are corrections, add them to CORRECTED in stored.py:\n{differences}"
+    unexplained = unexplained_differences(recorded, today)
+    assert not unexplained, f"if these are corrections, add them to CORRECTED in stored.py:\n{unexplained}"
     assert schema_violations((await connect().get("/openapi.json")).json(), today) == set()
 
 
@@ -197,14 +198,14 @@ async def test_unreserved_refund_files_read_the_same_once_commands_are_decided(
     }
     assert recorded
     async with moved_clock() as clock:
-        clock.set(release.time_ms("embedded"))
+        clock.stop(release.time_ms("embedded"))
         config = config_of(tmp_path, embedded_settings)
         release.unpack_embedded(config.data.directory)
         users = {ORGANIZER: bearer(await new_key(config, ORGANIZER, FULL_SCOPES))} | release.users("embedded")
         async with served(config) as connect:
             await assert_can_register(connect(**users[ORGANIZER]))
             today = await fetch_responses(connect, users, [Question(*request) for request in recorded])
-    assert today == recorded
+    assert list(differences(recorded, today)) == []
 
 
 @pytest.mark.slow
