@@ -10,6 +10,7 @@ from pathlib import PurePosixPath
 import pytest
 
 from tests.support.project import names, rules
+from veltrix.domain import limits
 
 
 def source_path(path: str) -> PurePosixPath:
@@ -162,6 +163,28 @@ def test_late_binding_in_a_class_body_is_found():
         "2: notify is filled in later; make it a constructor argument"
     ]
     assert list(rules.late_binding_findings(f"@dataclass\n{source}")) == []
+
+
+@pytest.mark.parametrize(
+    ("source", "findings"),
+    [
+        ('"""As 0.7.0 stored it."""', 1),
+        ('x = 1\n"""Empty up to release 0.3."""', 1),
+        ("x = 1  # since 1.3.0", 1),
+        ("# Under rules\n# version 9, it was missing.", 1),
+        ('def f():\n    """Up to version 10 of the\n    business rules."""', 1),
+        ("# Rules 1 to 10 lack it.", 1),
+        (f"# Rules {limits.BASE_RULES} decide it.", 0),
+        ("# Litestream 0.5.10 listens on 0.0.0.0 after 0.3 s. Holder version 1 is the buyer.", 0),
+        ('OLDEST = "0.7.0"', 0),
+    ],
+)
+def test_earlier_releases_are_found_outside_history_and_upgrades(source, findings):
+    def count(path):
+        return len(list(rules.earlier_release_findings(f"{source}\n", source_path(path))))
+
+    assert count("features/invoices/bills.py") == findings
+    assert count("features/upgrades/drafts.py") == count("domain/history/accounts.py") == 0
 
 
 def test_registry_hosts_are_found():

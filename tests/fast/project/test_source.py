@@ -13,6 +13,8 @@ import pytest
 
 from tests.support.paths import RELEASED, ROOT
 from tests.support.project import names, rules
+from veltrix import __version__
+from veltrix.domain.limits import BASE_RULES
 from veltrix.foundation.web.public_path import URL_ATTRIBUTES
 
 SRC = ROOT / "src"
@@ -75,6 +77,7 @@ def rules_for(path: Path) -> Iterator[tuple[str, Iterator[str]]]:
         yield "late binding", rules.late_binding_findings(source)
         yield "outside world", rules.outside_world_findings(source, module)
         yield "docstrings", rules.docstring_findings(source)
+        yield "earlier releases", rules.earlier_release_findings(source, module)
     if path.is_relative_to(ROOT / "tests") and (
         path.name.startswith("test_") or path.parent.name == "suites"
     ):
@@ -96,7 +99,7 @@ def findings_by_rule(pytestconfig: pytest.Config) -> Mapping[str, list[str]]:
     checker_source = b"".join(
         Path(module).read_bytes() for module in (__file__, rules.__file__, names.__file__)
     )
-    checker_hash = blake2b(checker_source)
+    checker_hash = blake2b(checker_source + f"{__version__} {BASE_RULES}".encode())
     old_cache = pytestconfig.cache.get("veltrix/project", {})
     new_cache = {}
     findings = defaultdict(list)
@@ -134,6 +137,11 @@ def test_no_test_asserts_an_upper_limit_on_time(findings_by_rule):
 
 def test_modules_have_docstrings(findings_by_rule):
     fail_on_findings(findings_by_rule["docstrings"])
+
+
+def test_only_history_and_upgrades_name_earlier_releases(findings_by_rule):
+    """Other code describes the shape of the data that it reads, and not the release that wrote it."""
+    fail_on_findings(findings_by_rule["earlier releases"])
 
 
 def test_objects_get_their_dependencies_through_the_constructor(findings_by_rule):

@@ -10,8 +10,28 @@ import re
 import tokenize
 from collections.abc import Iterator
 from functools import lru_cache
+from itertools import groupby
 from pathlib import PurePosixPath
 from typing import NamedTuple
+
+from veltrix import __version__
+from veltrix.domain.limits import BASE_RULES
+
+MAY_NAME_EARLIER_RELEASES = (
+    "veltrix/domain/history/",
+    "veltrix/features/history/",
+    "veltrix/features/upgrades/",
+)
+# Two numbers count only after a word like "release". Four numbers are an IP address.
+RELEASE = re.compile(
+    r"(?<!Litestream )(?<![\w.])(?P<release>\d+\.\d+\.\d+)(?!\.?\d)"
+    r"|(?:Veltrix|[Rr]eleases?(?: up to| before)?) (?P<short>\d+\.\d+)(?!\.?\d)"
+)
+RULES_VERSION = re.compile(
+    r"\brules(?: of)?(?: versions?)?(?: up to| before)? (?P<after>\d+)\b"
+    r"|\bversions? (?P<before>\d+)(?: (?:to|or|and) \w+)? of the (?:business )?rules",
+    re.IGNORECASE,
+)
 
 # All other packages get time, identifiers and the outside world through ports, so that the simulator can
 # stand in for it.
@@ -278,6 +298,34 @@ def exemption_findings(source: str) -> Iterator[str]:
             explained[line] = match[0]
         else:
             yield f"{line}: the exemption does not say why"
+
+
+def earlier_release_findings(source: str, module: PurePosixPath) -> Iterator[str]:
+    """Find comments and docstrings that name an earlier release, or a rules version that is sealed."""
+    if module.as_posix().startswith(MAY_NAME_EARLIER_RELEASES):
+        return
+    for line, text in _prose(source):
+        for match in RELEASE.finditer(text):
+            if _version(match["release"] or match["short"]) < _version(__version__):
+                yield f"{line}: names the release {match['release'] or match['short']}"
+        for match in RULES_VERSION.finditer(text):
+            if int(match["before"] or match["after"]) < BASE_RULES:
+                yield f"{line}: names sealed rules in '{match[0]}'"
+
+
+def _version(text: str) -> list[int]:
+    return [int(number) for number in [*re.findall(r"\d+", text), "0"][:3]]
+
+
+def _prose(source: str) -> Iterator[tuple[int, str]]:
+    """Yield the first line and the unwrapped text of each docstring, and of each block of comments."""
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
+            yield node.lineno, " ".join(str(node.value.value).split())
+    tokens = tokenize.generate_tokens(io.StringIO(source).readline)
+    for is_comment, run in groupby(tokens, lambda token: token.type in (tokenize.COMMENT, tokenize.NL)):
+        if is_comment and (comments := [token for token in run if token.type == tokenize.COMMENT]):
+            yield comments[0].start[0], " ".join(comment.string.lstrip("# ") for comment in comments)
 
 
 def registry_findings(text: str) -> Iterator[str]:
