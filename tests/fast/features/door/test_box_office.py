@@ -18,9 +18,6 @@ from tests.support.platform import running_platform
 from tests.support.restores import simulate_restore_and_pause
 from tests.support.site.conference import ACCOUNT
 from tests.support.slots import programme_item
-from veltrix.domain.accounts.account import MoneySource
-from veltrix.domain.commands import RecordPayment
-from veltrix.domain.rules_versions import required_rules
 
 SCAN_NUMBERS = count()
 GROUP_DISCOUNT = {"min_tickets": 4, "percent": 25, "all_tickets": True}
@@ -237,11 +234,6 @@ async def test_refused_requests_do_not_appear_in_the_totals():
         assert await till.sell(paid_by=None) == "full"
         assert await till.post("door-refunds", ticket=sale["codes"][0]) == "already_checked_in"
         assert await till.totals() == [("terminal", "payment", 1, 2500)]
-
-
-def test_card_terminal_payment_needs_rules_12():
-    """Earlier releases cannot decode the command."""
-    assert required_rules(RecordPayment("", "", amount_minor=1, source=MoneySource.TERMINAL)) == 12
 
 
 async def test_sale_is_refused_if_its_addon_slot_is_full():

@@ -65,6 +65,7 @@ EXEMPT_STORES_BY_REASON = {
         journal.journal_totals journal.journal_balances journal.order_invoices log.identity ledger.spots
         journal.order_cursors journal.order_events journal.order_movements journal.order_totals
         ledger.partitions ledger.counters ledger.pools ledger.published outreach.revisions notices.positions
+        ledger.seals
         notices.jobs notices.holds notices.mail_usage notices.targets notices.progress
     """,
     REASON_ORGANIZER_DATA: """

@@ -22,6 +22,8 @@ pytestmark = pytest.mark.extended
 
 GINA = {"name": "Gina Guest", "email": "gina@example.org"}
 HUGO = {"name": "Hugo Guest", "email": "hugo@example.org"}
+RECORDED_PARTY = "privacy/guests-in-contact-data"
+"""Rules 3 decided `party(GINA, HUGO)`, so nothing has the hashes of the guests' addresses."""
 
 
 @pytest.fixture(params=[False, True], ids=["in the contact's data", "own data"])
@@ -103,10 +105,15 @@ async def test_search_is_paginated_in_arrival_order(platform: Platform):
     assert listed_ids == created_ids
 
 
-async def test_guests_export_has_no_data_of_others(platform: Platform):
-    event = await open_diet_event(platform)
-    created = (await platform.register(event, party(GINA, HUGO))).json()["registration"]
-    export = await export_person(platform, GINA["email"])
+@pytest.mark.parametrize("snapshot", ["", RECORDED_PARTY])
+async def test_guests_export_has_no_data_of_others(snapshot: str):
+    async with running_platform(snapshot=snapshot) as platform:
+        if snapshot:
+            created = platform.recorded["order"]
+        else:
+            event = await open_diet_event(platform)
+            created = (await platform.register(event, party(GINA, HUGO))).json()["registration"]
+        export = await export_person(platform, GINA["email"])
     [event_data] = export["events"]
     [ticket] = event_data["seats"]
     assert ticket["number"] == created["seats"][1]["number"]
@@ -114,6 +121,15 @@ async def test_guests_export_has_no_data_of_others(platform: Platform):
     assert (ticket["name"], ticket["email"]) == (GINA["name"], GINA["email"])
     assert ticket["answers"] == {"diet": GINA["name"]}
     assert "Ada" not in str(export) and "ada@" not in str(export) and "Hugo" not in str(export)
+
+
+async def test_a_guest_of_a_recorded_order_is_found_and_erased():
+    async with running_platform(snapshot=RECORDED_PARTY) as platform:
+        event = platform.recorded["event"]
+        assert len(await search_by_email(platform, event, GINA["email"])) == 1
+        await erase(platform, event, GINA["email"])
+        remaining = await decryptable_data(platform, event)
+        assert [name for name in ("Ada", "Gina", "gina@", "Hugo") if name in remaining] == ["Ada", "Hugo"]
 
 
 async def test_export_finds_a_guest_who_was_named_by_an_edit(newest_platform: Platform):

@@ -446,7 +446,10 @@ async def test_payment_after_cancellation_is_undecided_until_refund_is_granted()
 @pytest.mark.parametrize("snapshot", ["", "transfers/paid-online"])
 @pytest.mark.parametrize("action", ["returned", "dealt_with"])
 async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, snapshot):
-    """Ada pays and transfers the ticket to Bo. In the snapshot, rules 10 have decided both."""
+    """Ada pays and transfers the ticket to Bo.
+
+    In the snapshot, rules 10 have decided both. The order does not name her, so she is mailed separately.
+    """
     provider = SimulatedProvider()
     async with running_console(payment_providers={"stripe": provider}, snapshot=snapshot) as (
         platform,
@@ -491,7 +494,7 @@ async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, sna
         direct_recipients = [
             to for to, _, text in series_mails(platform) if "€25" in text and "refunded you directly" in text
         ]
-        assert direct_recipients == [], "the rules send the regular mail"
+        assert direct_recipients == (["ada@example.org"] if snapshot else [])
 
 
 async def test_amount_due_after_partial_refund_can_be_waived():
