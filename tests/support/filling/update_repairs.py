@@ -10,7 +10,6 @@ from tests.support.filling.money import COMPANY, MERCHANT, PAID_EVENT, SELLER
 from tests.support.filling.name_expiry import OLDEST_ORDERS_MS, sell_old_events
 from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.served import URL, AdjustableClock, config_of, served, started
-from tests.support.invoices.lost_vat import LOSING_RULES
 from tests.support.platform import new_idempotency_key
 from veltrix.adapters.sqlite import SqliteLedger
 from veltrix.app.embedded import embedded
@@ -18,6 +17,7 @@ from veltrix.domain.history.vat import without_vat_history
 from veltrix.domain.values import replace
 from veltrix.ports.ledger import Changes
 
+LOSING_RULES = 14
 PAID_AT_DOOR = PAID_EVENT | {"payment": {"at_door": True}}
 REPAIR_TASKS = {"repaired_vat", "wrong_invoices", "unseen_consents"}
 

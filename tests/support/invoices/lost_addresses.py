@@ -21,10 +21,5 @@ async def postponed_with_application(platform):
     return event, order
 
 
-async def destroy_address(platform, order):
-    registration = await platform.ledger.registration(order["id"])
-    await platform.service.features.invoices.keys.destroy_request_key(registration)
-
-
 async def approve(platform, order):
     (await platform.organizer.post(f"/v1/registrations/{order['id']}/approve", json={})).raise_for_status()
