@@ -68,7 +68,7 @@ async def test_entry_times_and_a_price_for_late_joiners_are_refused_in_the_conso
     tickets = [{"key": "std", "price": {"amount_minor": 2000}}]
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**DAY_TICKETS | {"categories": tickets, "programme": [show]})
-        page = await submit(await sign_in(), event, "settings?edit=prorated", {"prorated": "1"})
+        page = await submit(await sign_in(), event, "settings/prorated", {"prorated": "1"})
         assert "a ticket type for each day" in page
         changed = await platform.organizer.patch(f"/v1/events/{event}", json={"prorated": True})
         assert [warning["field"] for warning in changed.json()["warnings"]] == ["/prorated"]
