@@ -79,7 +79,7 @@ EXEMPT_STORES_BY_REASON = {
     """,
     REASON_IN_LEDGER: """
         log.records ledger.registrations ledger.seats ledger.guests ledger.decisions ledger.facts vault.keys
-        ledger.decisions_by_command ledger.decisions_by_person log.sealed_batches
+        ledger.decisions_by_command ledger.decisions_by_person log.sealed_batches log.seals
     """,
     "has a keyed hash of the address at most, is exported, and stays as proof or to keep mail away": """
         notices.notices notices.recipients notices.listed notices.attempts notices.bounces
