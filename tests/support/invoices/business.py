@@ -8,7 +8,6 @@ from python_calamine import CalamineWorkbook
 
 from tests.support.payments.shop import eventually
 from tests.support.platform import local_today, new_idempotency_key, order_body, running_platform
-from veltrix.domain.limits import NEWEST_RULES
 
 SELLER = {
     "name": "Harbour Society",
@@ -37,9 +36,9 @@ ADDRESS = COMPANY | {"street": "1 Example Road", "postal_code": "N1 1AA"}
 
 
 @asynccontextmanager
-async def invoicing_platform(details=SELLER, rules_version=NEWEST_RULES, **changes):
+async def invoicing_platform(details=SELLER, **changes):
     """Yield a platform with invoice details, and an event that costs 119 euros including 19% VAT."""
-    async with running_platform(rules_version=rules_version) as platform:
+    async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         if details:
             response = await platform.organizer.put("/v1/invoice-details", json=details)

@@ -76,7 +76,7 @@ class RestoredShop:
     Set `reachable` to False to simulate a provider outage.
     """
 
-    def __init__(self, provider, rules_version, seed=1):
+    def __init__(self, provider, seed=1):
         self.clock = VirtualClock(asyncio.get_running_loop())
         double, adapter, self.secret = _PROVIDERS[provider]
         self.double = double(listening=False, now_s=self.clock.now_s)
@@ -84,7 +84,6 @@ class RestoredShop:
         self._doubles = [self.double]
         self._adapter = adapter(self.double.url)
         self._adapter._http._transport.send = self._send_to_provider
-        self._rules_version = rules_version
         self._entropy = SeededEntropy(seed)
         self.reachable = True
         self.event = ""
@@ -95,7 +94,6 @@ class RestoredShop:
     def _new_platform(self):
         return Platform(
             fast_settings(base_url=BASE_URL),
-            rules_version=self._rules_version,
             clock=self.clock,
             entropy=self._entropy,
             log=MemoryLog(1, clock=self.clock),
@@ -207,7 +205,7 @@ class RestoredShop:
             console=None,
             people=None,
         )
-        return start_restore_session(externals, fast_settings(), progress, self._rules_version)
+        return start_restore_session(externals, fast_settings(), progress, NEWEST_RULES)
 
     def _snapshot_stores(self, parts):
         """Return a deep copy of each named store's attributes.
@@ -321,8 +319,8 @@ class RestoredShop:
 
 
 @asynccontextmanager
-async def restorable_shop(provider="stripe", rules_version=NEWEST_RULES, **event):
-    shop = RestoredShop(provider, rules_version)
+async def restorable_shop(provider="stripe", **event):
+    shop = RestoredShop(provider)
     await shop.start()
     try:
         await shop.save_account()
@@ -335,7 +333,7 @@ async def restorable_shop(provider="stripe", rules_version=NEWEST_RULES, **event
 @asynccontextmanager
 async def recorded_shop(snapshot, provider="stripe"):
     """Run a shop on a snapshot, whose ids are in `shop.recorded`."""
-    shop = RestoredShop(provider, NEWEST_RULES, seed=2)  # the first seed would repeat the recorded ids
+    shop = RestoredShop(provider, seed=2)  # the first seed would repeat the recorded ids
     await load_snapshot(shop.platform, read_snapshot(snapshot), shop.double)
     shop.recorded = shop.platform.recorded
     shop.event = shop.recorded["event"]

@@ -8,7 +8,6 @@ from contextlib import asynccontextmanager
 
 from tests.support.clock import within
 from tests.support.platform import growing_pauses_s, new_idempotency_key, order_body, running_platform
-from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 ONLINE_PAYMENT = {"payment": {"online": {"minutes": 30}}}
@@ -22,12 +21,10 @@ TWO_DAYS = {
 
 
 @asynccontextmanager
-async def online_shop(partitions=1, rules_version=NEWEST_RULES, **changes):
+async def online_shop(partitions=1, **changes):
     """Yield a platform, its simulated provider, and an event that accepts online payments."""
     provider = SimulatedProvider()
-    async with running_platform(
-        payment_providers={"stripe": provider}, partitions=partitions, rules_version=rules_version
-    ) as platform:
+    async with running_platform(payment_providers={"stripe": provider}, partitions=partitions) as platform:
         await platform.wait_for_rules_adoption()
         account = {"provider": "stripe", "secret": "rk_live_1"}
         assert (await platform.organizer.put("/v1/payment-account", json=account)).status_code == 200
