@@ -3,7 +3,7 @@
 from tests.support.platform import new_idempotency_key
 from veltrix.features.series.occurrence_generator import series_api_key
 from veltrix.features.series.rebooking.offers import Rebookings
-from veltrix.features.series.rebooking.rebooking_legacy import LegacyParams
+from  import LegacyParams
 
 LEGACY_JOB_KIND = "series-date"
 
