@@ -3,7 +3,7 @@
 from tests.support.platform import new_idempotency_key
 from veltrix.features.series.occurrence_generator import series_api_key
 from veltrix.features.series.rebooking.offers import Rebookings
-from  import LegacyParams
+from veltrix.features.upgrades.rebooking_job import BegunRebooking
 
 LEGACY_JOB_KIND = "series-date"
 
@@ -16,7 +16,7 @@ def rebook_with_legacy_job(monkeypatch):
         return await jobs.start(
             series_api_key(event.organizer, event.spec.series.id),
             jobs.kinds[LEGACY_JOB_KIND],
-            LegacyParams(registration.id, target_id),
+            BegunRebooking(registration.id, target_id),
             event=event.id,
             dedup_key=new_idempotency_key(),
         )
