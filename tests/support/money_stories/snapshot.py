@@ -171,7 +171,7 @@ async def read_snapshot(
         if listed and world.card_payers:
             await _read_online_payments(read, snapshot, event)
         if listed and world.bank.incoming:
-            for question in (await read(f"/v1/payment-questions?event={event}"))["items"]:
+            for question in (await read(f"/v1/payment-questions?event={event.id}"))["items"]:
                 snapshot.unmatched_transfers.setdefault(question["id"], question | {"event": event})
         if any(data.get("payment", {}).get("paid_minor") for data in listed):
             refunds = (await read(f"{path}/transfer-refunds"))["items"]

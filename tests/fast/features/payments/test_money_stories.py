@@ -55,7 +55,7 @@ class FaultyTransport:
 
 async def drop_bank_statements(request, method, path, headers, body):
     is_statement = headers.get("content-type") == "text/csv"
-    return await request(method, f"{path}?dry_run=true" if is_statement else path, headers, body)
+    return await request(method, f"{path}&dry_run=true" if is_statement else path, headers, body)
 
 
 async def fail_cancellations(request, method, path, headers, body):
