@@ -635,7 +635,7 @@ PARTITIONS_MAX: Final = 4_096
 
 # -- deciding ------------------------------------------------------------------------------------
 BASE_RULES: Final = 16  # the previous release's rules; the history of older ones is sealed
-NEWEST_RULES: Final = 17
+NEWEST_RULES: Final = BASE_RULES + 1
 PROMOTIONS_PER_DECISION: Final = 64
 DRAWN_PER_DECISION: Final = 256
 ENTRIES_PER_ERASURE: Final = DRAWN_PER_DECISION - 1  # erasing again withdraws more

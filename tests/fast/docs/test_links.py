@@ -92,14 +92,14 @@ def test_pages_that_the_code_names_exist():
     assert [(path, name, anchor) for path, name, anchor in named if anchor not in anchors.get(name, ())] == []
 
 
-def test_update_guide_has_a_section_for_every_earlier_release():
+def test_update_guide_has_the_steps_from_the_previous_release_and_lists_every_release():
     """The release notes are emptied after each release, so upgrade steps must be kept in the update guide."""
-    releases = {folder.name for folder in (ROOT / "tests" / "released").glob("*.*.*/")}
-    sections = set(
-        re.findall(r"^## From (\S+)$", pages.read(pages.DOCS / "operators/updating.md"), re.MULTILINE)
-    )
-    assert "0.3.0" in releases
-    assert releases - sections <= {__version__}
+    recorded = {folder.name for folder in (ROOT / "tests" / "released").glob("*.*.*/")} - {__version__}
+    previous = max(recorded, key=lambda release: [int(part) for part in release.split(".")])
+    guide = pages.read(pages.DOCS / "operators/updating.md")
+    assert re.findall(r"^## From (\S+)$", guide, re.MULTILINE) == [previous]
+    (releases,) = re.findall(r"^\| release \|(.*)", guide, re.MULTILINE)
+    assert recorded <= {cell.strip() for cell in releases.split("|")}
     assert "(updating.md)" in pages.read(pages.DOCS / "operators/new.md")
 
 
