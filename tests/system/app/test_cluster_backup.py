@@ -40,6 +40,7 @@ async def archive_with(cluster, command, expected):
 async def test_a_missing_or_old_backup_is_reported(cluster):
     """A missing backup is reported once the data is two days old, unless `monitor_backup` is off."""
     await cluster.run("processing")
+    await cluster.run("ticker")
     await open_event(await cluster.run("registration"), await cluster.key())
     assert await problems(cluster.config) == {}
     await cluster.sql(f"UPDATE ledger.events SET created_ms = created_ms - {3 * limits.DAY_MS}")

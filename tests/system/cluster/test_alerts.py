@@ -32,7 +32,7 @@ async def test_successor_does_not_repeat_an_alert_but_reports_its_resolution(clu
             "VELTRIX_ALERTS_HEARTBEAT_URL": url,
             "PYTHONPATH": str(tmp_path),
         }
-        first, processing = await cluster.start("registration", "processing", **settings)
+        first, processing, _ = await cluster.start("registration", "processing", "ticker", **settings)
         await wait_for_alert_checks()
         (second,) = await cluster.start("registration", **settings)
         event = await open_event(first.base_url, await cluster.key())

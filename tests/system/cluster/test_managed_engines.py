@@ -57,6 +57,7 @@ async def test_cluster_sells_through_pgbouncer_with_default_settings(
     with pgbouncer(engine_tools, postgres_server) as pooler:
         async with temporary_cluster(tmp_path / "cluster", kafka_broker, pooler, etcd_server) as cluster:
             await cluster.run("processing")
+            await cluster.run("ticker")
             url = await cluster.run("registration")
             responses = await register(url, await open_event(url, await cluster.key()), range(3))
             assert [response.status_code for response in responses] == [201] * 3

@@ -99,8 +99,8 @@ async def test_notices_are_resent_after_workers_are_killed_before_acknowledgemen
     ):
         with cluster.file.open("a", encoding="utf-8") as file:
             file.write(NOTIFICATION_CONFIG.format(port=server.port))
-        kinds = ("registration", "processing", "notification", "notification")
-        registration, _, *workers = await cluster.start(*kinds)
+        kinds = ("registration", "processing", "ticker", "notification", "notification")
+        registration, _, _, *workers = await cluster.start(*kinds)
         key = await cluster.key()
         event = await open_event(registration.base_url, key)
         organizer.base_url, organizer.headers["authorization"] = registration.base_url, f"Bearer {key}"
@@ -138,7 +138,7 @@ async def test_notices_are_resent_after_workers_are_killed_before_acknowledgemen
 
 
 async def test_api_processes_share_event_changes_and_idempotency_keys(cluster):
-    api_a, api_b, _ = await cluster.start("registration", "registration", "processing")
+    api_a, api_b, *_ = await cluster.start("registration", "registration", "processing", "ticker")
     key = await cluster.key()
     event = await open_event(api_a.base_url, key)
     (first,) = await register(api_a.base_url, event, [1])
@@ -158,7 +158,7 @@ async def test_api_processes_share_event_changes_and_idempotency_keys(cluster):
 
 
 async def test_seat_stream_shows_a_sale_from_another_process_with_its_offset(cluster):
-    api_a, api_b, _ = await cluster.start("registration", "registration", "processing")
+    api_a, api_b, *_ = await cluster.start("registration", "registration", "processing", "ticker")
     event = await open_event(api_a.base_url, await cluster.key())
     watching = httpx.AsyncClient(base_url=api_b.base_url, trust_env=False, timeout=HANG_TIMEOUT_S)
     async with watching as client, client.stream("GET", f"/v1/events/{event}/seats/stream") as response:
