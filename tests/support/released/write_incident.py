@@ -18,7 +18,13 @@ from unittest.mock import patch
 from tests.support.filling.announcements import refresh_stored_tasks
 from tests.support.filling.incident import HISTORY_MS, Incident
 from tests.support.filling.money import MERCHANT
-from tests.support.filling.name_expiry import announce_expiry, wait_for_erasure, without_notice
+from tests.support.filling.name_expiry import (
+    OLDEST_ORDERS_MS,
+    announce_expiry,
+    sell_old_events,
+    wait_for_erasure,
+    without_notice,
+)
 from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.provider import Provider
 from tests.support.filling.served import (
@@ -32,7 +38,6 @@ from tests.support.filling.served import (
     run_in_cluster,
     served,
 )
-from tests.support.filling.update_repairs import leave_damage, wait_for_repairs
 from tests.support.moving.prepared import Cluster
 from tests.support.notification.mail_server import MailServer, serving
 from tests.support.observability.chat import Chat
@@ -110,8 +115,13 @@ async def _play(
     keys = {MERCHANT: await new_key(config_of(directory, spooling), MERCHANT, FULL_SCOPES)}
     # The history must end ten minutes ago, because `veltrix backup` and `restore` use the real clock.
     clock.set(clock.now_ms() - HISTORY_MS - 600_000)
-    await leave_damage(directory, spooling, keys, clock)
     config = config_of(directory, spooling)
+    # The oldest orders are placed first, because the log's time cannot go back.
+    await clock.later(-OLDEST_ORDERS_MS / 1000)
+    async with served(config) as connect:
+        platform = RemotePlatform(connect, URL, "", clock.later, no_mails, keys=keys)
+        await sell_old_events(platform, clock.now_ms())
+    await clock.later(OLDEST_ORDERS_MS / 1000)
     async with served(config) as connect:
         incident = Incident(
             RemotePlatform(
@@ -120,7 +130,6 @@ async def _play(
             provider,
             clock,
         )
-        await wait_for_repairs(incident.platform)
         await announce_expiry(incident.platform, months=2)
         with patch.object(limits, "READER_PAGE_FACTS", 1):  # so that reactions store a backlog
             await incident.create_history()
