@@ -10,10 +10,10 @@ from veltrix.ops.restoring.pauses import pause_events
 from veltrix.ops.restoring.precautions import take_precautions
 
 
-async def simulate_restore(platform, rules_version=NEWEST_RULES, after_ms=1):
+async def simulate_restore(platform, after_ms=1):
     """Advance the clock past all earlier activity, and apply a restore's safety measures."""
     wall_clock.advance(after_ms)
-    await take_precautions(platform.service.foundation, rules_version)
+    await take_precautions(platform.service.foundation, NEWEST_RULES)
 
 
 async def simulate_restore_and_pause(platform, *, all_sales=False):

@@ -30,6 +30,7 @@ FIELDS: Final = {
     "connections": "number of open connections",
     "data": "the data directory",
     "detail": "the result of an attempt, as the channel reports it",
+    "done": "the amount of a step that is done",
     "engine": "ledger, vault, log, Kafka, PostgreSQL or etcd",
     "error": "the error, with the remedy if there is one",
     "event": "an event's id",
@@ -72,9 +73,11 @@ FIELDS: Final = {
     "size": "number of records",
     "slot": "a reply partition",  # the Kafka partition on which a process gets its commands' results
     "status": "of a notice",
+    "step": "a step of a long task",
     "suppressed": "whether the address was suppressed",
     "target": "destination of notices: an endpoint's id or a mail channel",
     "term": "term of a partition",  # identifies one period of ownership, like a term in Raft
+    "total": "the whole amount of a step",
     "trace_id": "id of the trace, as in the response header X-Trace-Id",
     "tries": "number of failed attempts",
     "turn": "what takes turns, such as the imports of an event",  # the name of a lock

@@ -1,4 +1,4 @@
-"""A postponed event in which an invoice address is gone, as release 1.1.0 left it after six months."""
+"""A postponed event with an application that asks for an invoice."""
 
 from tests.support.invoices.business import SELLER
 from tests.support.rescheduling import open_event_client

@@ -95,7 +95,7 @@ async def buy_by_transfer(sale: Sale) -> None:
     day, reference = date_of(sale.season.now_s()).date(), response["registration"]["payment"]["reference"]
     row = f"{day},{PRICE_MINOR / 100:.2f},EUR,Ada Lovelace,{BUYER_IBAN},{reference}"
     await sale.organizer.post(
-        f"{sale.event.path}/payments", f"Date,Amount,Currency,Name,IBAN,Purpose\n{row}\n"
+        f"/v1/bank-statements?event={sale.event.id}", f"Date,Amount,Currency,Name,IBAN,Purpose\n{row}\n"
     )
     order.paid_minor = PRICE_MINOR
     sale.orders.append(order)

@@ -132,7 +132,7 @@ async def test_transfer_counts_once_across_pending_booked_and_reformatted_rows()
 
 async def test_a_file_without_amounts_is_explained():
     async with running_platform() as platform:
-        path = f"/v1/events/{await platform.open_event(**TRANSFER_PAYMENT)}/payments"
+        path = f"/v1/bank-statements?event={await platform.open_event(**TRANSFER_PAYMENT)}"
         response = await platform.organizer.post(
             path, content=b"a,b\n1,2\n", headers={"content-type": "text/csv"}
         )

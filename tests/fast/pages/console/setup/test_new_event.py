@@ -40,8 +40,10 @@ async def test_event_is_created_as_draft_and_opened_in_console():
         assert ada.page.url.query == b"done=created"
         event = ada.page.url.path.rpartition("/")[2]
         await ada.send({"action": "open"})
-        await ada.send(SELLER, "/console/legal")
-        await ada.send({}, f"/console/events/{event}/opening")
+        await ada.open("/console/legal")
+        await ada.send(SELLER)
+        await ada.open(f"/console/events/{event}/opening")
+        await ada.send({})
         created = (await platform.public.get(f"/v1/events/{event}")).json()
         assert (created["status"], created["slug"]) == ("open", "muellers-dev-days")
         assert [ticket_type["price"]["amount_minor"] for ticket_type in created["categories"]] == [19950]
