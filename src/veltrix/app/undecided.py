@@ -82,8 +82,8 @@ async def find_undecided(data: DataDirectory, damaged: Collection[str] = ()) -> 
                 raise answered_by_old_rules(
                     partition,
                     f"put back the newest ledger.db, or run `{data.command('restore')}` with the release "
-                    "that last used the data and then update, or restore a backup with "
-                    "`veltrix restore --from`",
+                    "that last used the data and then update. Both keep every order. The last resort is "
+                    "`veltrix restore --from`, which loses all orders and changes since its backup",
                 )
             found.append(undecided)
         return found

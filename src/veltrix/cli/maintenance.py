@@ -350,7 +350,7 @@ def _check_restore(config: Config, old: Config | None, *, as_json: bool) -> Exit
         print_open_items(report.open_items)
         if report.can_start and not (old or config.clustered):
             print_text("To list lost orders, run this on the restored data with --later-data OLD_DIRECTORY.")
-        meaning = "nothing is open" if report.passed else report.reason or "items wait for organizers"
+        meaning = "nothing is open" if report.passed else report.reason or "the items above are open"
         print_text(f"VERDICT {fields['verdict']}: {meaning}")
     return ExitCode.OK if report.passed else ExitCode.NEGATIVE
 
@@ -482,6 +482,9 @@ def _print_restore(report: RestoreReport, config: Config, *, as_json: bool) -> N
     print_open_items(report.open_items)
     if report.passed:
         out.print(Text("VERDICT PASS: the services can be started", style="bold green"))
+    elif report.can_start and any(item.kind == "orders_not_compared" for item in report.open_items):
+        verdict = "VERDICT OPEN: orders may be lost. Read the operator's item before you start the services."
+        print_line(verdict, style="bold yellow")
     elif report.can_start:
         verdict = (
             "VERDICT OPEN: the services can be started, but items wait for organizers. Start them, and tell "

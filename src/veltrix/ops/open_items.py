@@ -18,6 +18,7 @@ class OpenItem:
     kind: str
     """A machine-readable category."""
     organizer: str
+    """Empty if the item is for the operator."""
     said: str
     """A one-line description."""
     remedy: str

@@ -5,15 +5,19 @@ It is read-only, so the services may be running.
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from veltrix.app.replica.fencing import Retirement
 from veltrix.config import Config
+from veltrix.formats.encoding.encryption import DecryptionError
 from veltrix.foundation.records.restores import RestoreStore
 from veltrix.ops.payment_check import read_only_stores, read_open_items
 from veltrix.ops.restoring.later_state import require_same_installation
 from veltrix.ops.restoring.losses import unreadable_data
-from veltrix.ops.restoring.orders import later_orders, lost_orders
+from veltrix.ops.restoring.orders import later_orders, lost_orders, uncompared_orders
 from veltrix.ops.restoring.repair import RestoreReport
 from veltrix.ops.restoring.restore import is_restore_unfinished
+from veltrix.ports.errors import PortError
 
 
 async def check_restore(config: Config, old: Config | None = None) -> RestoreReport:
@@ -31,8 +35,13 @@ async def check_restore(config: Config, old: Config | None = None) -> RestoreRep
     items = await unreadable_data(config) + await read_open_items(config)
     if old is not None:
         require_same_installation(config.data.directory, old.data.directory, old.data.directory)
-        async with read_only_stores(config) as restored, read_only_stores(old) as later:
+        async with read_only_stores(config) as restored:
             restore = await RestoreStore(restored.documents).last()
             backup_ms = restore.backup_ms if restore else 0
-            items += await lost_orders(restored.queries, later.queries, later.vault, backup_ms)
+            try:
+                async with read_only_stores(old) as later:
+                    items += await lost_orders(restored.queries, later.queries, later.vault, backup_ms)
+            except (PortError, DecryptionError) as error:
+                item = uncompared_orders(restore)
+                items.append(replace(item, said=f"{item.said} ({error})"))
     return RestoreReport(open_items=items)

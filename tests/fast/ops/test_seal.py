@@ -243,8 +243,11 @@ async def test_answered_commands_are_never_decided_by_other_rules(machine, fault
         machine.sql("log.db", "CREATE TABLE stamp AS SELECT 2 AS number, 0 AS at_ms")
     before = machine.files()
 
-    with pytest.raises(Mismatch, match=r"put back the newest ledger\.db, or run `veltrix restore --data"):
+    with pytest.raises(
+        Mismatch, match=r"put back the newest ledger\.db, or run `veltrix restore --data"
+    ) as stop:
         await restore(machine.config, ignore_progress)
+    assert "`veltrix restore --from`, which loses all orders and changes since" in str(stop.value)
     if fault != "damaged":
         with pytest.raises(Mismatch, match="this release cannot repeat them"):
             await machine.start()

@@ -13,4 +13,4 @@ def print_open_items(items: Sequence[OpenItem]) -> None:
     """Print the items' descriptions, grouping consecutive items with the same organizer and remedy."""
     for (organizer, remedy), group in groupby(items, key=lambda item: (item.organizer, item.remedy)):
         lines = [f"  {item.said}" for item in group]
-        print_text("\n".join([f"Open for {organizer}:", *lines, f"  What to do: {remedy}"]))
+        print_text("\n".join([f"Open for {organizer or 'the operator'}:", *lines, f"  What to do: {remedy}"]))

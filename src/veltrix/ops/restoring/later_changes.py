@@ -26,7 +26,7 @@ from veltrix.ops.restoring.later_access import revoked_records
 from veltrix.ops.restoring.later_followers import removed_followers
 from veltrix.ops.restoring.later_memberships import ended_memberships
 from veltrix.ops.restoring.later_state import LaterState, surviving
-from veltrix.ops.restoring.orders import lost_orders
+from veltrix.ops.restoring.orders import lost_orders, uncompared_orders
 from veltrix.ops.restoring.repair import ListedChange, RestoreReport
 from veltrix.ports.errors import PortError
 from veltrix.ports.members import Members
@@ -115,10 +115,13 @@ class LaterChanges:
         restores = session.foundation.stores.restores
         restore = await restores.last()
         assert restore is not None, "take_precautions has saved the restore"
-        with suppress(PortError, DecryptionError):  # now that recovered payments are no difference
+        try:  # now that recovered payments are no difference
             later_stores = surviving(self.later.queries), surviving(self.later.vault)
             queries = session.foundation.ports.queries
             self.report.open_items += await lost_orders(queries, *later_stores, restore.backup_ms)
+        except (PortError, DecryptionError):
+            if self.later.exists:
+                self.report.open_items.append(uncompared_orders(restore))
         for organizer in self._organizers:  # also those without events have access to check
             await restores.announce(organizer, restore)
         is_privacy_repeated = all(self._is_repeated(kind) for kind in (SUPPRESSIONS, CONSENTS, ERASURES))

@@ -58,6 +58,8 @@ class LaterState:
     """Returns the erasures that the restored log lacks."""
     until_ms: int = 0
     """The time up to which the stores are known to have all changes; 0 if none has survived."""
+    exists: bool = False
+    """Whether there is later data at all, even if none of it can be read."""
 
 
 def surviving(store: _Store | None) -> _Store:
@@ -120,6 +122,7 @@ async def opened_later_state(data: DataDirectory) -> AsyncIterator[LaterState]:
             return None
 
         later = LaterState(until_ms=max(_stamped_ms(data.later), _replicated_ms(data.later)))
+        later.exists = data.later.is_dir()
         if keys := await open_if_current("access.db", sqlite.AccessFile.open):
             later.keys = SqlAccess(keys)
         if members := await open_if_current("members.db", sqlite.MembersFile.open):

@@ -17,6 +17,7 @@ from veltrix.formats.encoding.encryption import DecryptionError
 from veltrix.formats.encoding.file_answers import file_name
 from veltrix.formats.encoding.requested_files import files_by_id
 from veltrix.formats.formatting.formats import amount
+from veltrix.foundation.records.restores import Restore
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
@@ -43,6 +44,12 @@ _LATER_ORDER_REMEDY: Final = (
 _CHANGED_ORDER_REMEDY: Final = (
     "These orders have lost a change. The organizer repeats each cancellation, and records each payment "
     "or refund again, unless a thief made it."
+)
+_UNCOMPARED_ORDERS_REMEDY: Final = (
+    "Keep the old data directory (OLD), whose log may still have these orders. Put its newest files back, "
+    "or rebuild its ledger: run `veltrix restore --data OLD` with the release that last used it. To keep "
+    "the orders, then start OLD instead of the restored data. To only list them, run "
+    "`veltrix restore --check --later-data OLD` on the restored data."
 )
 
 
@@ -103,6 +110,18 @@ async def lost_orders(
             text = f"{await _describe(later_vault, order)}; restored as {_state(restored_order)}"
             changed.append(_item("changed_order", event, order, text, _CHANGED_ORDER_REMEDY))
     return missing + changed
+
+
+def uncompared_orders(restore: Restore | None) -> OpenItem:
+    """Return the item that replaces the list of `lost_orders` if the later data cannot be read."""
+    period = "since the backup"
+    if restore:
+        period = f"from {format_timestamp(restore.lost_from_ms)} to {format_timestamp(restore.restored_ms)}"
+    text = (
+        f"Orders {period} may be lost, and cannot be listed: the later data's ledger.db or vault.db is "
+        "missing, outdated or damaged."
+    )
+    return OpenItem("orders_not_compared", "", text, _UNCOMPARED_ORDERS_REMEDY)
 
 
 async def _later_order_item(vault: Vault, event: Event, order: Registration) -> OpenItem:

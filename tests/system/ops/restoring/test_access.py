@@ -1,6 +1,7 @@
 """Tests on a real server that a restore gives no access back, and uses no id twice."""
 
 import json
+import re
 import sqlite3
 from contextlib import closing
 from datetime import UTC, datetime
@@ -87,6 +88,20 @@ async def test_without_a_later_state_the_restore_signs_out_and_names_what_may_be
     code, out = await platform.run("restore", "--check", "--later-data", str(old))
     assert (code, out.count("@example.org>"), buyer in out) == (1, 1, True), out
     assert "No notice is held" in (await platform.run("notice", "release", "--organizer", "nobody"))[1]
+
+
+async def test_later_data_without_a_ledger_is_reported_with_the_way_to_keep_its_orders(platform, tmp_path):
+    site, _, restore = await backed_up_site(platform, tmp_path / "backups")
+    await site.order()
+    old = await move_away(platform)
+    for file in old.glob("ledger.db*"):
+        file.unlink()
+    for command, expected_code in ((restore, 0), (("restore", "--check"), 1)):
+        code, out = await platform.run(*command, "--later-data", str(old))
+        text = " ".join(out.split())
+        assert (code, "VERDICT OPEN" in text, "Open for the operator:" in text) == (expected_code, True, True)
+        assert re.search(r"Orders from 2\S+ to 2\S+ may be lost", text), out
+        assert "`veltrix restore --data OLD` with the release that last used it" in text, out
 
 
 async def test_revoking_a_key_lists_what_it_has_done(platform):
