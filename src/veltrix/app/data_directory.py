@@ -203,6 +203,18 @@ class DataDirectory:
             )
         self.refuse_wrong_key()
 
+    @property
+    def is_ledger_lost(self) -> bool:
+        return self.log.is_file() and not (self.path / "ledger.db").is_file()
+
+    def refuse_lost_ledger(self) -> None:
+        """Raise `Mismatch` if the ledger is missing, for callers that do not rebuild it."""
+        if self.is_ledger_lost:
+            raise Mismatch(
+                f"{self.path / 'ledger.db'} is missing. Put it back; if it is lost, rebuild it from the log: "
+                f"{self.command('restore')}"
+            )
+
     def refuse_wrong_key(self) -> None:
         """Raise `Mismatch` if the data was created with a different master key."""
         if self.vault.is_file() and not self._key_matches():

@@ -132,6 +132,8 @@ async def _serve(config: Config, ready: Callable[[Started], None] | None) -> Non
         data.refuse_outdated()
         if replica is not None:
             check_files(data.path)  # the first upload would copy any damage into the replica
+        if data.is_ledger_lost:
+            _log.warning("ledger_missing")
         await prepare_history(data, _StartProgress())
         data.note_version()
         migrate_uploads_to_files(data.path)  # moves uploads that old releases stored in SQLite into files

@@ -116,6 +116,7 @@ async def _back_up(
     config: Config, parent: Path, keys: Path | None, keep: int | None, step: Step, *, audited: bool
 ) -> BackupReport:
     DataDirectory.of(config).refuse_incomplete()
+    DataDirectory.of(config).refuse_lost_ledger()
     # The first directory gets the keys and the last gets the data. Without `keys`, they are the same.
     parents = list(dict.fromkeys([keys or parent, parent]))
     for directory in parents:

@@ -56,6 +56,7 @@ async def audit(config: Config, progress: Step) -> AuditReport:
             queries = postgres
         else:
             DataDirectory.of(config).refuse_half_copied()
+            DataDirectory.of(config).refuse_lost_ledger()
             directory = config.data.directory
             log = sqlite_log = await sqlite.SqliteLog.open(directory / "log.db", read_only=True)
             stack.push_async_callback(sqlite_log.close)

@@ -9,6 +9,7 @@ from tests.support.e2e.running import ServerProcess, key_of, person
 from tests.support.moving.killed import KILLED, veltrix
 from tests.support.paths import RELEASED
 from tests.support.released.stored import ORGANIZER, Release
+from veltrix.app.problems.storage import FAILED_BACKUP
 
 SMALL_RELEASE = Release(RELEASED / "0.3.0")
 DURING_SALES = Release(RELEASED / "1.2.0" / "backup-during-sales")
@@ -80,6 +81,25 @@ async def test_serve_shows_its_progress_and_refuses_to_rebuild_unsealed_history(
     assert steps == ["Sealing history", "Copying history"]
     code, output = await server.run("audit")
     assert code == 0 and "90 sealed decision(s) match their seal" in " ".join(output.split()), output
+
+
+async def test_audit_and_backup_name_a_missing_ledger_and_serve_warns_as_it_rebuilds_it(tmp_path):
+    server = ServerProcess(tmp_path / "data")
+    await server.start()
+    await server.stop()
+    assert not [line for line in server.tail if '"ledger_missing"' in line]
+    for file in server.directory.glob("ledger.db*"):
+        file.unlink()
+
+    for command in (["audit"], ["backup", str(tmp_path / "backups")]):
+        code, output = await server.run(*command)
+        text = " ".join(output.split())
+        assert code != 0 and "ledger.db is missing" in text and "veltrix restore --data" in text, output
+    assert "ledger.db is missing" in (server.directory / FAILED_BACKUP).read_text()
+
+    await server.start()
+    await server.stop()
+    assert [json.loads(line)["level"] for line in server.tail if '"ledger_missing"' in line] == ["warning"]
 
 
 async def test_a_backup_taken_during_sales_is_restored_and_lists_its_last_commands(tmp_path):
