@@ -98,7 +98,7 @@ OTHER_PLACES_BY_REASON = {
         ledger.published ledger.seats ledger.spots log.identity log.records notices.attempts notices.bounces
         notices.holds notices.jobs notices.listed notices.mail_usage notices.notices notices.positions
         notices.progress notices.recipients notices.targets outreach.orders outreach.revisions
-        outreach.templates vault.master_key membership-upload
+        outreach.templates vault.master_key membership-upload ledger.seals log.seals log.sealed_batches
     """,
 }
 PLACE_BY_AUDIENCE = {
