@@ -305,6 +305,8 @@ class ExpectedChange:
     today: Any = ...
     inserted: str = ""
     """If given, two texts may differ only by insertions of this text."""
+    deleted: str = ""
+    """If given, two texts may differ only by deletions of this text."""
 
     def explains(self, difference: Difference) -> bool:
         return (
@@ -313,6 +315,7 @@ class ExpectedChange:
             and _fits(self.before, difference.before)
             and _fits(self.today, difference.today)
             and (not self.inserted or str(difference.today).replace(self.inserted, "") == difference.before)
+            and (not self.deleted or str(difference.before).replace(self.deleted, "") == difference.today)
         )
 
 

@@ -111,6 +111,11 @@ def test_the_last_release_decides_new_simulator_logs_alike(last_release: Path, t
     ]
     logs = [recorded_log(log) for seed in seeds for log in simulated_logs(version, seed)]
     assert sum(step.result.decision["rules_version"] == version for log in logs for step in log.steps) > 100
+    for log in logs:
+        # The only intended difference: the release starts a partition at rules 1, which decide its adoption.
+        first = log.steps[0].result.decision
+        assert (first["kind"], first["rules_version"]) == ("adopt_rules", version)
+        first["rules_version"] = 1
     file = tmp_path / "logs.json.xz"
     file.write_bytes(compress(Recording(version, __version__, logs)))
     environment = os.environ | {"PYTHONPATH": str(last_release / "src")}
