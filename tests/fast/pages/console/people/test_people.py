@@ -763,17 +763,17 @@ async def test_retention_period_of_answers_can_be_set_and_removed():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         owner = await sign_in()
-        path = f"/console/events/{event}/privacy"
+        path = f"/console/events/{event}/settings/retention"
         assert "until you delete them" in await owner.open(f"/console/events/{event}/settings/advanced")
         await owner.open(path)
-        text = await owner.send({"delete": "1", "days": "soon"})
+        text = await owner.send({"delete": "1", "kept_days": "soon"})
         assert re.search(r'aria-invalid="true"[^>]*value="soon"', text)
-        text = await owner.send({"delete": "1", "days": "30"}, path)
+        text = await owner.send({"delete": "1", "kept_days": "30"}, path)
         # The event ends on 1 May 2031.
         assert "31\N{NO-BREAK SPACE}May 2031" in text
         assert (await platform.organizer.get(f"/v1/events/{event}")).json()["answers_kept_days"] == 30
         await owner.open(path)
-        assert "until you delete them" in await owner.send({"days": "30"})
+        assert "until you delete them" in await owner.send({"kept_days": "30"})
 
 
 async def test_extras_are_listed_below_their_ticket():

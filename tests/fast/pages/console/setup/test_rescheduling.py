@@ -72,7 +72,7 @@ async def test_slots_follow_on_all_dates_of_a_series():
         browser = await sign_in()
         body = {"event": event_client.id, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
-        row = {"title": "Visit", "time": "19:00", "until": "23:30", "minutes": "30", "capacity": "4"}
+        row = {"title": "Visit", "times": "19:00-23:30", "minutes": "30", "capacity": "4"}
         await settle()
         for page, fields, count in ("settings/time", ONE_HOUR_LATER, 6), ("slots/rows/visit/edit", row, 9):
             await browser.open(f"/console/events/{series}/{page}")
@@ -156,10 +156,8 @@ async def test_moving_slots_needs_confirmation_but_adding_earlier_ones_does_not(
         event_client = await open_event_client(platform, EVENT_WITH_SLOTS)
         browser = await sign_in()
         await event_client.order(tickets=[{"category": "std", "slot": "visit/2"}])
-        for time, until, booked in ("18:00", "22:00", "19:30"), ("17:00", "21:00", "18:30"):
+        for times, booked in ("18:00-22:00", "19:30"), ("17:00-21:00", "18:30"):
             await browser.open(f"{event_client.console}/slots/rows/visit/edit")
-            await browser.send(
-                {"title": "Visit", "time": time, "until": until, "minutes": "30", "capacity": "4"}
-            )
+            await browser.send({"title": "Visit", "times": times, "minutes": "30", "capacity": "4"})
             assert (await event_client.slot_starts())["visit/2"][11:] == booked
             assert ("1 person" in browser.confirmation) == (booked != "19:30")

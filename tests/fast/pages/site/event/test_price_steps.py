@@ -87,8 +87,8 @@ async def test_buyer_reviews_the_new_total_if_the_code_has_too_few_uses_left():
         page = await fetch_details_step(platform, event, "n.std=2&code=half")
         await platform.register(event, order_body("Eve") | {"access_code": "half"})
         by_script = await platform.public.post(
-            f"/line/{event}?gets=seat&total=2000",
-            json=order_body("Bob", 2) | {"access_code": "half"},
+            f"/line/{event}?gets=seat",
+            data={"name": "Bob", "email": "bob@example.org", "n.std": "2", "code": "half", "total": "2000"},
             headers={"Idempotency-Key": "0123456789abcdef" * 2},
         )
         assert by_script.json()["refusal"] == "price_refused"
