@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.platform import order_body, order_form, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.series.date_changes import create_rebookable_series, fetch_registration
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import blank_form, fetch_details_step, fetch_html, registrations
@@ -88,7 +88,8 @@ async def test_buyer_reviews_the_new_total_if_the_code_has_too_few_uses_left():
         await platform.register(event, order_body("Eve") | {"access_code": "half"})
         by_script = await platform.public.post(
             f"/line/{event}?gets=seat&total=2000",
-            data=order_form("Bob") | {"seats": "2", "s1.category": "std", "code": "half"},
+            data={"name": "Bob", "email": "bob@example.org", "code": "half"}
+            | {"seats": "2", "s0.category": "std", "s1.category": "std"},
             headers={"Idempotency-Key": "0123456789abcdef" * 2},
         )
         assert by_script.json()["refusal"] == "price_refused"
