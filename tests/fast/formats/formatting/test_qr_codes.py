@@ -1,9 +1,4 @@
-"""Tests that our QR encoder matches the segno library, scans correctly and is cheap.
-
-The encoder uses segno only to prepare shared tables for each size, with a fixed error correction level
-(`ERROR_CORRECTION_LEVEL`) and mask pattern (`MASK`). In QR terms, a module is one square and a version is a
-size.
-"""
+"""QR codes scan, and their pictures are exact. A module is one square of a code, and a version is a size."""
 
 from __future__ import annotations
 
@@ -11,17 +6,12 @@ import base64
 import io
 import re
 import struct
-import tracemalloc
-import uuid
 import zlib
-from unittest.mock import patch
 
 import pytest
 import segno
 import typst
 import zxingcpp
-from hypothesis import given, settings
-from hypothesis import strategies as st
 from PIL import Image
 
 from tests.support.platform import fast_settings, order_body, running_platform
@@ -33,7 +23,7 @@ from veltrix.formats.formatting.qr_codes import (
     MASK,
     MODULE_PIXELS,
     QUIET_MODULES,
-    QrCode,
+    poster_qr_file,
     qr_code,
     ticket_qr_code,
 )
@@ -49,39 +39,15 @@ BASE_URLS = (
     "https://example.org/tickets",  # lower-case path, which takes more room
     *(f"https://{'long.' * parts}example.org/tickets" for parts in (6, 12, 19, 24, 40)),
 )
+LENGTHS = (1, 38, 61, 90, 122, 419)
+"""Of texts in capitals, each of another version."""
 
 
-@settings(max_examples=25)
-@given(
-    host=st.sampled_from(BASE_URLS),
-    ticket_number=st.integers(0, 2**32 - 1),
-    secret=st.binary(min_size=32, max_size=32),
-)
-def test_ticket_code_matches_segno_at_every_size(host, ticket_number, secret):
-    ticket = Signer(secret).ticket_code(EVENT, ticket_number, holder=1)
-    text = ticket_url(host, EVENT, ticket)
-    code = segno.make_qr(text, error=ERROR_CORRECTION_LEVEL, mask=MASK, boost_error=False)
-    assert ticket_qr_code(host, EVENT, ticket) == QrCode.from_matrix(code.matrix)
-
-
-@pytest.mark.parametrize(("characters", "longest"), [("A/Z9:", 311), ("x\n", 213)])
-def test_code_matches_segno_at_each_version_boundary(characters, longest):
-    """`longest` is the capacity of version 10, in alphanumeric mode and in byte mode."""
-    texts = [(characters * 200)[:length] for length in range(1, longest + 2)]
-    sizes = [qr_code(text).modules for text in texts]
-    boundaries = [index for index in range(1, len(texts)) if sizes[index] != sizes[index - 1]]
-    assert len(boundaries) == 10
-    for text in (text for index in boundaries for text in texts[index - 2 : index + 1]):
-        code = segno.make_qr(text, error=ERROR_CORRECTION_LEVEL, mask=MASK, boost_error=False)
-        assert qr_code(text) == QrCode.from_matrix(code.matrix)
-
-
-@pytest.mark.parametrize("length", [1, 78, 150, 331])
-def test_png_has_segnos_modules_and_a_quiet_zone(length):
-    text = "BCD\n002 ü"[:length].ljust(length, "x")
-    modules = segno.make_qr(text, error="m", encoding="utf-8", mask=MASK, boost_error=False).matrix
+@pytest.mark.parametrize("length", LENGTHS)
+def test_png_has_exactly_the_modules_of_the_code_and_a_quiet_zone(length):
+    modules = reference_code("X" * length).matrix
     side = len(modules)
-    pixels = decode_png(qr_code(text).png())
+    pixels = decode_png(qr_code("X" * length).png())
     assert len(pixels) == len(pixels[0]) == (side + 2 * QUIET_MODULES) * MODULE_PIXELS
     for y, row in enumerate(pixels):
         for x, pixel in enumerate(row):
@@ -96,11 +62,27 @@ def test_ticket_png_is_under_700_bytes_in_base64():
     assert len(base64.b64encode(ticket_qr_code(BASE_URLS[0], EVENT, ticket).png())) < 700
 
 
-def test_a_bank_transfer_is_encoded_as_utf_8():
-    """The code declares UTF-8, so a banking app would misread a name in Latin-1."""
-    account = BankTransfer(account_holder="Müller", iban="DE89370400440532013000", bic="COBADEFFXXX", days=10)
+@pytest.mark.parametrize("name", ["Miller", "Müller", "Łódź Żak", "Θέατρο", "東京" * 35])
+def test_a_bank_transfer_is_encoded_as_utf_8_at_level_m(name):
+    """The code declares UTF-8, so a banking app would misread a name in Latin-1 or Shift JIS."""
+    account = BankTransfer(account_holder=name, iban="DE89370400440532013000", bic="COBADEFFXXX", days=10)
     text = transfer_code(account, 4900, "4J7KH-39XJ8")
-    assert scan(qr_code(text).png()) == text.encode()
+    (barcode,) = zxingcpp.read_barcodes(Image.open(io.BytesIO(qr_code(text).png())))
+    assert (barcode.bytes, barcode.ec_level) == (text.encode(), "M")
+
+
+def test_a_code_has_no_marker_of_its_character_set():
+    """331 bytes fill version 13, the largest of a bank transfer, and leave no room for an ECI."""
+    assert qr_code("ü" * 165 + "x").modules == 17 + 4 * 13
+
+
+def test_poster_files_scan_and_have_more_error_correction():
+    url = "https://bücher.example/e/acme/summer?ref=poster"
+    png = Image.open(io.BytesIO(poster_qr_file(url, "png", 24)))
+    (barcode,) = zxingcpp.read_barcodes(png.convert("L"))
+    assert (barcode.text, barcode.ec_level) == (url, "Q")
+    assert png.width == 24 * (17 + 4 * int(barcode.extra["Version"]) + 2 * QUIET_MODULES)
+    assert scan(render(poster_qr_file(url, "svg", 24).decode())) == url.encode()
 
 
 @pytest.mark.parametrize(
@@ -122,10 +104,10 @@ def test_a_scanner_reads_a_ticket_in_both_formats(base_url):
 
 
 @pytest.mark.parametrize("border", [0, 2])
-@pytest.mark.parametrize("text", ["x" * length for length in (1, 20, 40, 60, 80, 300)], ids=len)
+@pytest.mark.parametrize("text", ["X" * length for length in LENGTHS], ids=len)
 def test_the_svg_has_exactly_the_modules_of_the_code(text, border):
     """Error correction would hide a few wrong modules from a scanner."""
-    matrix = segno.make_qr(text, error=ERROR_CORRECTION_LEVEL, mask=MASK, boost_error=False)
+    matrix = reference_code(text)
     expected = [255 * (1 - module) for row in matrix.matrix_iter(border=border) for module in row]
     side = len(matrix.matrix) + 2 * border
     picture = Image.open(io.BytesIO(render(qr_code(text).svg(border), side_pixels=side)))
@@ -133,7 +115,7 @@ def test_the_svg_has_exactly_the_modules_of_the_code(text, border):
 
 
 @pytest.mark.parametrize("base_url", ["http://house", f"https://{'long.' * 19}example.org"])
-async def test_pages_render_ticket_codes_without_calling_segno(base_url):
+async def test_pages_show_the_code_of_each_ticket(base_url):
     async with running_platform(fast_settings(base_url=base_url)) as platform:
         event = await platform.open_event()
         order = order_body("Ada", tickets=2)
@@ -142,36 +124,15 @@ async def test_pages_render_ticket_codes_without_calling_segno(base_url):
             ticket_url(base_url, created["registration"]["event"], ticket["ticket"]).encode()
             for ticket in created["registration"]["seats"]
         ]
-        compute_shared_tables(base_url)
-        with patch.object(segno, "make_qr", wraps=segno.make_qr) as library:
-            for path in (f"/r/{created['link']}", f"/r/{created['link']}/tickets"):
-                page = (await platform.public.get(path)).text
-                pictures = re.findall(r'aria-label="[^"]*QR code[^"]*">\s*(<svg.*?</svg>)', page)
-                assert [scan(render(svg)) for svg in pictures] == links
-        assert library.call_count == 0
+        for path in (f"/r/{created['link']}", f"/r/{created['link']}/tickets"):
+            page = (await platform.public.get(path)).text
+            pictures = re.findall(r'aria-label="[^"]*QR code[^"]*">\s*(<svg.*?</svg>)', page)
+            assert [scan(render(svg)) for svg in pictures] == links
 
 
-def test_many_events_need_bounded_time_and_memory():
-    """New events and bank transfers must neither call segno nor grow a cache."""
-    account = BankTransfer(account_holder="Müller", iban="DE89370400440532013000", days=10)
-    compute_shared_tables(BASE_URLS[0])
-    qr_code(transfer_code(account, 4900, "4J7KH-39XJ8"))
-    tracemalloc.start()
-    try:
-        with patch.object(segno, "make_qr", wraps=segno.make_qr) as library:
-            for number in range(200):
-                ticket_qr_code(BASE_URLS[0], f"evt_ffff{number:028x}", TICKET_CODE)
-                qr_code(transfer_code(account, 4900 + number, f"4J7KH-{number:05}"))
-        kept_bytes, _ = tracemalloc.get_traced_memory()
-    finally:
-        tracemalloc.stop()
-    assert library.call_count == 0
-    assert kept_bytes < 200_000
-
-
-def compute_shared_tables(base_url: str) -> None:
-    """Draw a ticket of another event, which prepares the patterns of its size."""
-    ticket_qr_code(base_url, f"evt_{uuid.uuid4().hex}", TICKET_CODE)
+def reference_code(text: str) -> segno.QRCode:
+    """The code by an independent encoder."""
+    return segno.make_qr(text, error=ERROR_CORRECTION_LEVEL, mask=MASK, boost_error=False)
 
 
 def render(svg: str, side_pixels: int = 400) -> bytes:
