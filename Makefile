@@ -14,7 +14,7 @@ SOURCES := $(wildcard src benchmarks scripts tests docs/conf.py)
 TYPED := $(wildcard src benchmarks scripts/dashboards scripts/provisioning.py)
 page_files = $(wildcard $(foreach folder,kit site/* console/*,src/veltrix/pages/$(folder)/$(1)))
 TEMPLATES := $(call page_files,templates/*.html)
-SCRIPTS := $(call page_files,assets/*.js)
+SCRIPTS := $(filter-out %/zxing_reader.js,$(call page_files,assets/*.js))
 STYLES := $(call page_files,styles/*.css) $(call page_files,assets/*.css)
 INSTALL := $(BIN)/python -m scripts.engines
 DENO := DENO_NO_UPDATE_CHECK=1 $(BIN)/deno --quiet

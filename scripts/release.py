@@ -4,9 +4,11 @@
 all times are that of the commit.
 """
 
+import base64
 import gzip
 import hashlib
 import io
+import json
 import os
 import shutil
 import subprocess
@@ -30,8 +32,10 @@ def main(directory: Path) -> None:
     run(BUILD, "-m", "hatchling", "build", "--directory", directory)
     run(TOOLS / "twine", "check", "--strict", *directory.iterdir())
     components = [ROOT / "requirements-image.lock", "--pyproject", ROOT / "pyproject.toml"]
-    written = ["--output-reproducible", "--output-file", directory / f"veltrix-{version}.cdx.json"]
+    sbom = directory / f"veltrix-{version}.cdx.json"
+    written = ["--output-reproducible", "--output-file", sbom]
     run(TOOLS / "cyclonedx-py", "requirements", *components, "--output-format", "JSON", *written)
+    add_decoder(sbom)
     notes = (ROOT / "docs" / "operators/new.md").read_text("utf-8").partition("\n")[2].lstrip()
     (directory / f"veltrix-{version}.md").write_text(notes, "utf-8")
     pack(ROOT / "deploy" / "helm" / "veltrix", directory / f"veltrix-chart-{version}.tgz", int(time_s))
@@ -39,6 +43,26 @@ def main(directory: Path) -> None:
     sums = [f"{hashlib.sha256(file.read_bytes()).hexdigest()}  {file.name}\n" for file in made]
     (directory / "SHA256SUMS").write_text("".join(sums), "utf-8")
     sys.stdout.write("".join(sums))
+
+
+def add_decoder(sbom: Path) -> None:
+    """Add the door's QR decoder, which is not a Python package, to the list of components."""
+    lock = json.loads((ROOT / "scripts" / "decoder.lock.json").read_text("utf-8"))
+    purl = f"pkg:npm/{lock['name']}@{lock['version']}"
+    digest = base64.b64decode(lock["integrity"].removeprefix("sha512-"))
+    document = json.loads(sbom.read_text("utf-8"))
+    document["components"].append(
+        {
+            "type": "library",
+            "bom-ref": purl,
+            "name": lock["name"],
+            "version": lock["version"],
+            "purl": purl,
+            "hashes": [{"alg": "SHA-512", "content": digest.hex()}],
+            "licenses": [{"expression": "MIT AND Apache-2.0 AND BSD-3-Clause"}],
+        }
+    )
+    sbom.write_text(json.dumps(document, indent=2) + "\n", "utf-8")
 
 
 def run(*command: str | Path) -> str:

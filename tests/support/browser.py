@@ -267,6 +267,10 @@ class Browser:
 
         await asyncio.to_thread(run)
 
+    async def clear_http_cache(self) -> None:
+        """Empty the browser's own cache. What service workers have kept stays."""
+        await asyncio.to_thread(self._call, "Network.clearBrowserCache", {})
+
     async def open(self, url: str) -> None:
         """Open a page, and wait until it is loaded."""
 

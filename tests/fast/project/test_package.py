@@ -1,5 +1,7 @@
 """Packaging: the version, bundled files, lock files, declared dependencies and licences."""
 
+import hashlib
+import json
 import re
 import sys
 import tomllib
@@ -38,6 +40,14 @@ def test_image_lock_has_every_dependency_at_the_tested_version():
     assert names - locks[0].keys() == set(), "run make lock"
     for other in locks[1:]:
         assert {name for name in locks[0].keys() & other.keys() if locks[0][name] != other[name]} == set()
+
+
+def test_the_doors_decoder_is_the_locked_one():
+    lock = json.loads((ROOT / "scripts/decoder.lock.json").read_text("utf-8"))
+    assets = ROOT / "src/veltrix/pages/console/door/assets"
+    names = ("zxing_license.txt", "zxing_reader.js", "zxing_reader.wasm")
+    hashes = {name: hashlib.sha256((assets / name).read_bytes()).hexdigest() for name in names}
+    assert hashes == lock["sha256"], "run scripts/update_decoder.py"
 
 
 def test_every_imported_package_is_declared():

@@ -21,6 +21,7 @@ SRC = ROOT / "src"
 FILE_MAX_BYTES = 500_000
 CATALOGUE_OR_FONT_MAX_BYTES = 1_000_000
 """A language is one file, in any script. `make lint-texts` checks that the file holds only translations."""
+DECODER_MAX_BYTES = 1_200_000
 RECORDING_MAX_BYTES = 2_000_000
 SUITES = ("fast", "system")
 
@@ -261,6 +262,8 @@ def test_no_file_names_a_package_registry():
 def max_bytes(path: Path) -> int:
     if path.suffix == ".xz" and path.is_relative_to(RELEASED):
         return RECORDING_MAX_BYTES
+    if path.name == "zxing_reader.wasm":
+        return DECODER_MAX_BYTES
     return CATALOGUE_OR_FONT_MAX_BYTES if path.suffix in (".po", ".pot", ".ttf") else FILE_MAX_BYTES
 
 

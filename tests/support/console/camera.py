@@ -7,6 +7,15 @@ from PIL import Image
 from tests.support.console.photos import SIZE
 
 
+def camera_options(video):
+    """Return the options with which Chromium's camera shows a video, without asking for permission."""
+    return (
+        "--use-fake-ui-for-media-stream",
+        "--use-fake-device-for-media-stream",
+        f"--use-file-for-fake-video-capture={video}",
+    )
+
+
 def write_video(path, pictures, frames):
     """Write a YUV4MPEG2 video that shows each picture for `frames` frames."""
     width, height = SIZE

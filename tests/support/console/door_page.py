@@ -23,6 +23,15 @@ async def wait_on_page(tab, condition):
     assert await tab.run(WAIT_SCRIPT.replace("CONDITION", condition))
 
 
+async def join_as_helper(tab, url, link):
+    """Follow a helper's link on the server at `url`, and wait until the check-in page works."""
+    await tab.emulate(width=390, dark=False, language="en")
+    await tab.open(url + link[link.index("/door/") :])
+    await tab.fill({"Your name": "Tom"})
+    await tab.follow("Start")
+    await wait_on_page(tab, "document.querySelector('[data-door]').dataset.ready")
+
+
 async def result_of(tab, before=""):
     """Wait for a scan result whose text differs from `before`, and return its colour and text."""
     text = 'document.querySelector("[data-part=result]").innerText'

@@ -37,7 +37,8 @@ def test_a_release_is_complete_and_reproducible(tmp_path):
     kinds = {line.partition(VERSION)[2] for line in checksums[0].splitlines()}
     assert kinds == {"-py3-none-any.whl", ".tar.gz", ".cdx.json", ".tgz", ".md"}
     (sbom,) = (tmp_path / "one").glob("*.cdx.json")
-    assert "uvicorn" in {component["name"] for component in json.loads(sbom.read_text())["components"]}
+    components = {component["name"] for component in json.loads(sbom.read_text())["components"]}
+    assert {"uvicorn", "zxing-wasm"} < components
 
     (wheel,) = (tmp_path / "one").glob("*.whl")
     site = tmp_path / "site"

@@ -23,7 +23,7 @@ from veltrix.formats.formatting.locales import browser_locale
 from veltrix.formats.texts import direction, texts
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse
-from veltrix.foundation.web.shared_content import BROTLI_SMALLEST, SharedContent
+from veltrix.foundation.web.shared_content import BROTLI_QUICK, BROTLI_SMALLEST, SharedContent
 from veltrix.pages.kit.markup import ICONS, attributes, initials
 
 _SCRIPT_COMMENTS_AND_INDENTS: Final = re.compile(rb"^\s*//.*\n|^\s+|(?<=[;{,]) // .*", re.MULTILINE)
@@ -35,6 +35,7 @@ _MEDIA_TYPES: Final = {
     ".css": b"text/css; charset=utf-8",
     ".js": b"text/javascript; charset=utf-8",
     ".svg": b"image/svg+xml",
+    ".wasm": b"application/wasm",
 }
 
 
@@ -139,7 +140,10 @@ def _kit_assets(package: str) -> Mapping[str, bytes]:
 @cache
 def _shared_asset(name: str, content: bytes) -> SharedContent:
     headers = [(b"x-content-type-options", b"nosniff"), (b"vary", b"Accept-Encoding")]
-    return SharedContent(content, _MEDIA_TYPES[PurePath(name).suffix], headers, BROTLI_SMALLEST)
+    suffix = PurePath(name).suffix
+    # The best compression of a megabyte of WebAssembly would hold up all requests for seconds.
+    quality = BROTLI_QUICK if suffix == ".wasm" else BROTLI_SMALLEST
+    return SharedContent(content, _MEDIA_TYPES[suffix], headers, quality)
 
 
 class PageFiles:

@@ -49,7 +49,7 @@ from veltrix.pages.console.common.pages import HTML, ConsolePages, PageGroup, fa
 from veltrix.pages.console.door.devices import Devices, Helper, no_access_page
 from veltrix.pages.console.door.scans import Scanner, Scans
 from veltrix.pages.console.door.slot_settings import row_titles, schedule_rule, slot_settings
-from veltrix.pages.site.common.pages import FORM_MEDIA_TYPES, SECURITY_HEADERS
+from veltrix.pages.site.common.pages import FORM_MEDIA_TYPES, SECURITY_HEADERS, allow_webassembly
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Queries
 
@@ -209,7 +209,7 @@ class HelperPages(PageGroup):
         seat_words = {key: texts(language, "formats")[key] for key in ("row_seats", "table_seats")}
         words = {**texts(language, "console")["doors"], **seat_words}
         settings_json = msgspec.json.encode(settings | {"texts": words})
-        return self.console.render(
+        response = self.console.render(
             request,
             "door_page.html",
             door=settings_json.decode(),
@@ -218,6 +218,8 @@ class HelperPages(PageGroup):
             rights=await self._devices.access.device_rights(helper.device),
             other_dates=await self.other_dates_path(helper),
         )
+        response.headers = allow_webassembly(response.headers)  # for the QR decoder
+        return response
 
     async def other_dates_path(self, helper: Helper) -> str:
         """Return the path at which a helper chooses another occurrence; empty unless the link is for a

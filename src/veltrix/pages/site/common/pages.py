@@ -499,6 +499,16 @@ def security_headers(request: HttpRequest) -> Headers:
     ]
 
 
+def allow_webassembly(headers: Headers) -> Headers:
+    """A page's headers, with a security policy that lets its scripts compile WebAssembly."""
+    return [
+        (name, value.replace(b"script-src 'self'", b"script-src 'self' 'wasm-unsafe-eval'"))
+        if name == b"content-security-policy"
+        else (name, value)
+        for name, value in headers
+    ]
+
+
 def _accepted_languages(request: HttpRequest) -> tuple[str, ...]:
     return parse_accept_language(request.headers.get(b"accept-language", b""))
 

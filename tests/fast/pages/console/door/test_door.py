@@ -330,3 +330,15 @@ async def test_a_typed_code_of_a_cancelled_order_is_reported_as_cancelled():
         text = await helper.send({"ticket": order["seats"][0]["ticket"]})
         assert "was cancelled" in text
         assert "once it is paid" not in text
+
+
+async def test_only_the_check_in_page_may_compile_webassembly():
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event()
+        owner = await sign_in()
+        await owner.open(f"/console/events/{event}/door")
+        phone, _ = await sign_in_phone(platform, owner, event)
+        usual = owner.page.headers["content-security-policy"]
+        at_the_door = (await phone.get(f"/door/{event}")).headers["content-security-policy"]
+        assert "unsafe" not in usual
+        assert at_the_door == usual.replace("script-src 'self'", "script-src 'self' 'wasm-unsafe-eval'")

@@ -11,17 +11,19 @@ import pytest
 import segno
 import zxingcpp
 from PIL import Image
+from starlette.responses import Response
 
 from tests.support.browser import browser
 from tests.support.console.browsing import running_console
-from tests.support.console.camera import write_video
+from tests.support.console.camera import camera_options, write_video
+from tests.support.console.door_page import join_as_helper, result_of, wait_on_page
 from tests.support.console.photos import SIZE, photo, render_code
-from tests.support.serving import served
+from tests.support.serving import served, served_app
 from veltrix.formats.texts import texts
 
 PHOTO_COUNT = 60
 DECODE_PICTURES = """(async () => {
-  const { decode } = await import("/console/assets/qr.js");
+  const { decode } = await import("/console/assets/camera.js");
   const canvas = document.createElement("canvas");
   const context = canvas.getContext("2d", { willReadFrequently: true });
   const texts = [];
@@ -30,7 +32,7 @@ DECODE_PICTURES = """(async () => {
     const picture = await createImageBitmap(file);
     [canvas.width, canvas.height] = [picture.width, picture.height];
     context.drawImage(picture, 0, 0);
-    texts.push(decode(context.getImageData(0, 0, canvas.width, canvas.height)));
+    texts.push((await decode(context.getImageData(0, 0, canvas.width, canvas.height)))[0] ?? null);
   }
   return texts;
 })()"""
@@ -73,9 +75,15 @@ def tab(tmp_path_factory):
 
 
 async def read_by_browser(tab, pictures):
-    """Return the text that our JavaScript decoder reads from each picture."""
+    """Return the text that the page's decoder reads from each picture."""
     encoded = json.dumps([base64.b64encode(picture).decode() for picture in pictures])
     return await tab.run(DECODE_PICTURES.replace("PICTURES", encoded))
+
+
+async def open_door(tab, platform, url):
+    """Open the check-in page of a new event."""
+    event = await platform.open_event()
+    await join_as_helper(tab, url, (await platform.organizer.post(f"/v1/events/{event}/doors")).json()["url"])
 
 
 def png(picture):
@@ -98,7 +106,7 @@ async def test_decoder_reads_as_many_poor_photos_as_zxing_and_none_wrongly(tab):
         barcodes = zxingcpp.read_barcodes(Image.open(io.BytesIO(jpeg)), formats=zxingcpp.BarcodeFormat.QRCode)
         read_by_zxing += any(barcode.text == text for barcode in barcodes)
     async with running_console() as (platform, *_), served(platform) as url:
-        await tab.open(f"{url}/console/sign-in")
+        await open_door(tab, platform, url)
         decoded_texts = await read_by_browser(tab, [sample.jpeg for sample in photos])
         without_code = await read_by_browser(
             tab, [png(Image.effect_noise(SIZE, 60)), png(Image.new("L", (3, 2)))]
@@ -138,29 +146,45 @@ async def test_decoder_reads_all_masks_levels_versions_and_encodings(tab):
     large = Image.new("L", (3000, 2000), 200)
     large.paste(render_code(codes[0]).resize((500, 500)), (2100, 300))
     async with running_console() as (platform, *_), served(platform) as url:
-        await tab.open(f"{url}/console/sign-in")
+        await open_door(tab, platform, url)
         assert await read_by_browser(tab, [*pictures, png(large)]) == [*texts, texts[0]]
 
 
 async def test_camera_reports_each_ticket_once_although_it_reappears(tmp_path):
     """Chromium has no BarcodeDetector here.
 
-    A stub succeeds once and then fails, which forces our own decoder.
+    A stub succeeds once and then fails, which forces the page's decoder.
     """
     tickets = [f"T1{letter * 23}" for letter in "AB"]
     pictures = [render_code(segno.make_qr(ticket, error="m")) for ticket in tickets]
     write_video(tmp_path / "film.y4m", pictures, frames=4)
-    options = (
-        "--use-fake-ui-for-media-stream",
-        "--use-fake-device-for-media-stream",
-        f"--use-file-for-fake-video-capture={tmp_path / 'film.y4m'}",
-    )
     async with running_console() as (platform, *_), served(platform) as url:
-        with browser(tmp_path, *options) as tab:
-            await tab.open(f"{url}/console/sign-in")
+        with browser(tmp_path, *camera_options(tmp_path / "film.y4m")) as tab:
+            await open_door(tab, platform, url)
             codes, source = await tab.run(SCAN_FROM_CAMERA.replace("WANTED", "3"))
     assert sorted(codes) == [*tickets, "read by the browser"]
     assert source is None
+
+
+async def test_a_decoder_that_did_not_load_is_reported_and_loads_at_the_next_attempt(tmp_path):
+    write_video(tmp_path / "film.y4m", [render_code(segno.make_qr("no ticket"))], frames=4)
+    words = texts("en", "console")["doors"]
+    is_available = False
+    async with running_console() as (platform, *_):
+
+        async def app(scope, receive, send):
+            is_refused = scope["path"].endswith(".wasm") and not is_available
+            await (Response(status_code=502) if is_refused else platform.service.app)(scope, receive, send)
+
+        async with served_app(app) as url:
+            with browser(tmp_path, *camera_options(tmp_path / "film.y4m")) as tab:
+                await open_door(tab, platform, url)
+                await tab.click(words["camera"])
+                message = json.dumps(words["no_camera"]["unloaded"])
+                await wait_on_page(tab, f"document.body.innerText.includes({message})")
+                is_available = True
+                await tab.click(words["camera"])
+                assert (await result_of(tab))[0] == "no"
 
 
 @pytest.mark.parametrize(("host", "reason"), [("127.0.0.1", "missing"), ("door.test", "insecure")])

@@ -1,11 +1,11 @@
-// Reads QR codes with the camera: by the browser where it can, else by our own decoder.
-import { decode } from "./qr.js";
+// Reads QR codes with the camera: by the browser where it can, else by zxing-wasm.
 
 const EVERY_MS = 90;
 // A code that is missing in so many pictures in a row has gone. Shown again, it counts as a new scan.
 const GONE_PICTURES = 12;
 const SIDE = 640;
 const WANTED = { facingMode: { ideal: "environment" }, width: { ideal: 1280 }, height: { ideal: 720 } };
+const DECODER_OPTIONS = { formats: ["QRCodeModel2"], maxNumberOfSymbols: 1, textMode: "Plain" };
 const REASONS = {
   NotAllowedError: "refused",
   SecurityError: "refused",
@@ -15,7 +15,7 @@ const REASONS = {
 
 /**
  * Show the camera's picture in a `<video>` and call `onCode` with the text of each code that comes into it.
- * If there is no picture, `onProblem` gets the reason: `insecure`, `refused`, `missing` or `busy`.
+ * If it cannot scan, `onProblem` gets the reason: `insecure`, `refused`, `missing`, `busy` or `unloaded`.
  *
  * `device` is the camera to begin with, if it is there. Each time that one starts, `onOpen` is told how many
  * `cameras` there are, whether this one has a `torch`, and its `device`. Returns functions: `stop` ends it,
@@ -104,6 +104,10 @@ export function startCamera(video, onCode, onProblem, onOpen = () => {}, device 
           const texts = await read(video);
           if (!stopped) report(texts);
         }
+      } catch (error) {
+        if (error.name !== "unloaded") throw error;
+        stop();
+        onProblem("unloaded");
       } finally {
         if (!stopped && mine === runs) timer = setTimeout(next, EVERY_MS);
       }
@@ -151,7 +155,7 @@ async function reader() {
   } catch {
     // Some systems have the class without the service behind it.
   }
-  const own = ownReader();
+  const fallback = zxingReader();
   return async (video) => {
     if (detector) {
       try {
@@ -160,12 +164,12 @@ async function reader() {
         detector = null;
       }
     }
-    return own(video);
+    return fallback(video);
   };
 }
 
-// Our decoder looks at the whole picture and at its middle in turn: there, codes that are far away are larger.
-function ownReader() {
+// Looks at the whole picture and at its middle in turn: there, codes that are far away are larger.
+function zxingReader() {
   const canvas = document.createElement("canvas");
   const context = canvas.getContext("2d", { willReadFrequently: true });
   let turn = 0;
@@ -177,7 +181,20 @@ function ownReader() {
     canvas.height = Math.round(height * part * scale);
     const [left, top] = [(width * (1 - part)) / 2, (height * (1 - part)) / 2];
     context.drawImage(video, left, top, width * part, height * part, 0, 0, canvas.width, canvas.height);
-    const text = decode(context.getImageData(0, 0, canvas.width, canvas.height));
-    return text ? [text] : [];
+    return decode(context.getImageData(0, 0, canvas.width, canvas.height));
   };
+}
+
+// Without this, the library would fetch its WebAssembly from another site.
+const overrides = { locateFile: () => document.querySelector("[data-decoder]").dataset.path };
+
+/** The texts of the codes in an `ImageData`. The page's script `data-decoder` defines `ZXingWASM`. */
+export async function decode(image) {
+  try {
+    await ZXingWASM.prepareZXingModule({ overrides, fireImmediately: true });
+  } catch (error) {
+    globalThis.ZXingWASM?.purgeZXingModule(); // so that the next attempt loads it again
+    throw new DOMException(error.message, "unloaded");
+  }
+  return (await ZXingWASM.readBarcodes(image, DECODER_OPTIONS)).map((code) => code.text);
 }

@@ -717,8 +717,9 @@ async function keepPage() {
   const loaded = performance.getEntriesByType("resource").map((each) => each.name);
   const assets = loaded.filter((url) => url.startsWith(location.origin) && url.includes("assets/"));
   const camera = new URL(page.dataset.stream, location.href);
-  assets.push(camera.href, new URL("qr.js", camera).href);
-  await cache.addAll([...new Set([location.origin + location.pathname, ...assets])]);
+  await cache.addAll([...new Set([location.origin + location.pathname, camera.href, ...assets])]);
+  // The largest file comes last, so that the page is kept even if the network ends during its download.
+  await cache.add(document.querySelector("[data-decoder]").dataset.path);
   page.dataset.kept = "yes";
 }
 
