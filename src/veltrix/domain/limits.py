@@ -588,7 +588,7 @@ NOWHERE: Final = ("nowhere",)  # a list of allowed networks that refuses even pu
 OUTBOUND_TIMEOUT_S: Final = 15.0
 OUTBOUND_CONNECT_S: Final = 5.0
 OUTBOUND_SILENCE_S: Final = 20.0  # of providers, wallets and sign-in, while connecting or responding
-OUTBOUND_HEAD_MAX_BYTES: Final = 32 * 1024
+OUTBOUND_HEADER_MAX_BYTES: Final = 16 * 1024  # of each header of a response
 
 # -- background jobs -----------------------------------------------------------------------------
 JOB_LEASE_S: Final = 20.0

@@ -136,6 +136,14 @@ def test_importing_the_embedded_app_does_not_import_the_http_service(tmp_path):
     assert result.returncode == 0, result.stderr
 
 
+def test_a_server_starts_without_importing_aiohttp(tmp_path):
+    modules = "veltrix.app.embedded, veltrix.app.registration, veltrix.services.registration.service"
+    adapters = "veltrix.adapters.payment_providers.stripe, veltrix.adapters.webhook"
+    code = f"import sys, {modules}, {adapters}; print(*sys.modules)"
+    imported = subprocess.check_output([sys.executable, "-c", code], env=environment(tmp_path), text=True)
+    assert "aiohttp" not in imported.split()
+
+
 @pytest.mark.parametrize("service", ["processing", "ticker"])
 def test_service_without_pages_or_mails_does_not_import_them(tmp_path, service):
     code = f"import sys, veltrix.app.cluster, veltrix.app.cluster_services.{service}; print(*sys.modules)"

@@ -2,10 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-import base64
-import re
-import socket
 import ssl
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
@@ -17,8 +13,6 @@ from veltrix.domain import limits
 
 if TYPE_CHECKING:
     import httpx2  # takes long to import, and few processes need it
-
-_STATUS_LINE: Final = re.compile(rb"HTTP/1\.[01] (\d{3})")
 
 
 def default_tls() -> ssl.SSLContext:
@@ -60,24 +54,3 @@ class Route:
 
 
 DIRECT: Final = Route()
-
-
-async def open_tunnel(connection: socket.socket, proxy: URL, host: str, port: int) -> None:
-    """Ask the connected proxy for a tunnel (RFC 9110, 9.3.6). Raises `OSError`."""
-    authority = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-    request = f"CONNECT {authority} HTTP/1.1\r\nhost: {authority}\r\n"
-    if proxy.user:
-        login = base64.b64encode(f"{proxy.user}:{proxy.password or ''}".encode()).decode()
-        request += f"proxy-authorization: Basic {login}\r\n"
-    loop = asyncio.get_running_loop()
-    head = b""
-    await loop.sock_sendall(connection, f"{request}\r\n".encode())
-    while b"\r\n\r\n" not in head:
-        received = await loop.sock_recv(connection, limits.OUTBOUND_HEAD_MAX_BYTES)
-        head += received
-        if not received or len(head) > limits.OUTBOUND_HEAD_MAX_BYTES:
-            raise OSError("the proxy did not answer")
-    status_line = _STATUS_LINE.match(head)
-    status = status_line[1].decode() if status_line else "without HTTP"
-    if not status.startswith("2"):
-        raise OSError(f"the proxy answered {status}")

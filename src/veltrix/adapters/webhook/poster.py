@@ -74,7 +74,7 @@ class WebhookPoster:
         wait_s = None
         if outcome is not SendOutcome.ACCEPTED:
             detail = f"answered {response.status}"
-            wait_s = retry_after_s(response.retry_after, time.time())
+            wait_s = retry_after_s(response.headers.get("Retry-After"), time.time())
         return Attempt(
             outcome,
             detail,

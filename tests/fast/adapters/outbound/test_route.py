@@ -34,7 +34,7 @@ async def network(tmp_path, monkeypatch):
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(*authority.issue("server", "hooks.example"))
     monkeypatch.setenv("SSL_CERT_FILE", str(authority.file))
-    state = SimpleNamespace(requests=[], tunnels=[], refused=())
+    state = SimpleNamespace(requests=[], tunnels=[], refused=(), refusal=b"HTTP/1.1 403 Forbidden\r\n\r\n")
 
     async def serve(reader, writer):
         with closing(writer), suppress(asyncio.IncompleteReadError, OSError):
@@ -45,7 +45,7 @@ async def network(tmp_path, monkeypatch):
         with closing(writer), suppress(OSError):
             state.tunnels.append((await reader.readuntil(b"\r\n\r\n")).decode())
             if any(address in state.tunnels[-1] for address in state.refused):
-                writer.write(b"HTTP/1.1 403 Forbidden\r\n\r\n")
+                writer.write(state.refusal)
                 return
             writer.write(b"HTTP/1.1 200 OK\r\n\r\n")
             await writer.start_tls(tls)
@@ -107,10 +107,11 @@ async def post_through_proxy(network, allowed, *addresses, host="hooks.example")
         await client.close()
 
 
-async def test_a_private_address_is_refused_before_the_proxy_is_asked(network):
+@pytest.mark.parametrize("host", ["hooks.example", "127.0.0.1"])
+async def test_a_private_address_is_refused_before_the_proxy_is_asked(network, host):
     """The proxy could reach the operator's network."""
     with pytest.raises(NotSent, match="is loopback"):
-        await post_through_proxy(network, [], "127.0.0.1")
+        await post_through_proxy(network, [], "127.0.0.1", host=host)
     assert network.tunnels == network.requests == []
 
 
@@ -121,6 +122,7 @@ async def test_the_proxy_gets_only_checked_addresses_and_never_the_name(network)
     assert response.status == 200
     assert [request.split()[1].split(":")[0] for request in network.tunnels] == ["127.0.0.2", "127.0.0.3"]
     assert "hooks.example" not in "".join(network.tunnels)
+    assert f"Host: hooks.example:{network.port}".encode() in network.requests[0]
 
 
 async def test_a_tunnel_checks_the_certificate_against_the_name(network):
@@ -129,9 +131,17 @@ async def test_a_tunnel_checks_the_certificate_against_the_name(network):
         await post_through_proxy(network, ["127.0.0.1/32"], "127.0.0.1", host="other.example")
 
 
-async def test_a_refusing_proxy_is_not_bypassed(network):
-    network.refused = ["127.0.0.1"]
-    with pytest.raises(NotSent, match="the proxy answered 403"):
+@pytest.mark.parametrize(
+    ("refusal", "reason"),
+    [
+        (b"HTTP/1.1 403 No\r\n\r\n", "answered 403"),
+        (b"", "did not answer"),
+        (b"\0\r\n\r\n", "did not answer"),
+    ],
+)
+async def test_a_refusing_proxy_is_not_bypassed_and_nothing_counts_as_sent(network, refusal, reason):
+    network.refused, network.refusal = ["127.0.0.1"], refusal
+    with pytest.raises(NotSent, match=f"^no connection: the proxy {reason}$"):
         await post_through_proxy(network, ["127.0.0.1/32"], "127.0.0.1")
     assert network.requests == []
 

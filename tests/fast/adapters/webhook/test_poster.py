@@ -22,7 +22,6 @@ from tests.support.notification.harness import SeededRandomBytes
 from tests.support.webhook import receiver as acts
 from tests.support.webhook.receiver import SECRET, aborting_server, running_receiver
 from veltrix.adapters.outbound.addresses import AddressPolicy
-from veltrix.adapters.outbound.exchange import ClientResponse, HttpConnection
 from veltrix.adapters.outbound.guard import Guard
 from veltrix.adapters.webhook import HostResolver, WebhookDestinations, WebhookPoster
 from veltrix.domain import limits
@@ -238,7 +237,7 @@ async def test_slow_or_broken_response_body_does_not_change_outcome(poster, beha
 
 
 async def test_connections_are_reused_and_limited_per_host(poster, monkeypatch):
-    monkeypatch.setattr("veltrix.adapters.outbound.client.OUTBOUND_CONNECTIONS_PER_HOST", 4)
+    monkeypatch.setattr("veltrix.adapters.outbound.connectors.OUTBOUND_CONNECTIONS_PER_HOST", 4)
     async with running_receiver() as receiver:
         for _ in range(5):
             assert (await poster.post(make_post(receiver.url))).sent is SendOutcome.ACCEPTED
@@ -254,30 +253,31 @@ async def test_connections_are_reused_and_limited_per_host(poster, monkeypatch):
     assert receiver.invalid_signatures == 0
 
 
-async def test_name_resolution_counts_towards_timeout(monkeypatch):
-    remaining_timeouts_s = []
-    send = HttpConnection.send
-
-    async def recording_send(exchange: HttpConnection, request: bytes, timeout_s: float) -> ClientResponse:
-        remaining_timeouts_s.append(timeout_s)
-        return await send(exchange, request, timeout_s)
+@pytest.mark.usefixtures("idle_time")
+@pytest.mark.parametrize(
+    ("lookup_s", "response_s", "sent"),
+    [(0.0, 0.8, SendOutcome.ACCEPTED), (0.4, 0.8, SendOutcome.UNKNOWN), (2.0, 0.0, SendOutcome.NOT_SENT)],
+)
+async def test_name_resolution_counts_towards_timeout(lookup_s, response_s, sent):
 
     async def slow_resolve(host: str, port: int):
-        await asyncio.sleep(0.2)
-        return await asyncio.get_running_loop().getaddrinfo("127.0.0.1", port, type=socket.SOCK_STREAM)
+        await asyncio.sleep(lookup_s)
+        return await ScriptedResolver("127.0.0.1").resolve(host, port)
 
-    monkeypatch.setattr(HttpConnection, "send", recording_send)
-    poster = WebhookPoster(LOOPBACK, names=HostResolver(slow_resolve))
-    async with running_receiver() as receiver:
-        url = receiver.url.replace("127.0.0.1", "slow.example.org")
-        assert (await poster.post(make_post(url))).sent is SendOutcome.ACCEPTED
+    async def respond_slowly(request):
+        await asyncio.sleep(response_s)
+        return await acts.respond_with(200)(request)
+
+    poster = WebhookPoster(LOOPBACK, names=HostResolver(slow_resolve), timeout_s=1.0)
+    async with running_receiver(respond_slowly) as receiver:
+        attempt = await poster.post(make_post(receiver.url.replace("127.0.0.1", "slow.example.org")))
     await poster.close()
-    assert remaining_timeouts_s[0] <= limits.OUTBOUND_TIMEOUT_S - 0.15
+    assert attempt.sent is sent
 
 
 @pytest.mark.usefixtures("idle_time")
 async def test_post_is_not_sent_when_no_connection_is_free_in_time(monkeypatch):
-    monkeypatch.setattr("veltrix.adapters.outbound.client.OUTBOUND_CONNECTIONS_PER_HOST", 1)
+    monkeypatch.setattr("veltrix.adapters.outbound.connectors.OUTBOUND_CONNECTIONS_PER_HOST", 1)
     monkeypatch.setattr(limits, "OUTBOUND_CONNECT_S", 0.3)
     poster = WebhookPoster(LOOPBACK, timeout_s=1.0)
     async with running_receiver(acts.hang) as receiver:
@@ -418,6 +418,15 @@ async def test_every_spelling_of_loopback_is_refused(host):
             assert attempt.sent is SendOutcome.NOT_SENT, (scheme, host)
         await poster.close()
     assert receiver.requests == []
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+async def test_an_ip_address_in_the_url_is_checked_like_a_resolved_one(scheme):
+    poster = WebhookPoster()
+    async with running_receiver() as receiver:
+        attempt = await poster.post(make_post(receiver.url.replace("http", scheme, 1)))
+    await poster.close()
+    assert attempt.detail == "not allowed: 127.0.0.1 is loopback"
 
 
 def test_plain_http_goes_to_allowed_networks_only():

@@ -111,7 +111,6 @@ async def test_a_slow_provider_has_20_seconds_for_each_step(pauses_s, monkeypatc
     """The steps are the connection, the response's head, and its body."""
     loop = asyncio.get_running_loop()
     pauses = iter(pauses_s)
-    connect = transport.HttpClient._connect
 
     async def pause():
         await asyncio.sleep(0.01)
@@ -120,9 +119,11 @@ async def test_a_slow_provider_has_20_seconds_for_each_step(pauses_s, monkeypatc
         monkeypatch.setattr(loop, "time", lambda: time() + pause_s)
         await asyncio.sleep(0.01)
 
-    async def connect_slowly(client, target):
+    connect = loop.sock_connect
+
+    async def connect_slowly(sock, address):
         await pause()
-        return await connect(client, target)
+        return await connect(sock, address)
 
     async def serve(reader, writer):
         with closing(writer):
@@ -131,7 +132,7 @@ async def test_a_slow_provider_has_20_seconds_for_each_step(pauses_s, monkeypatc
                 await pause()
                 writer.write(part)
 
-    monkeypatch.setattr(transport.HttpClient, "_connect", connect_slowly)
+    monkeypatch.setattr(loop, "sock_connect", connect_slowly)
     with closing(await asyncio.start_server(serve, "127.0.0.1", 0)) as server:
         client = transport.Transport("Stripe")
         url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
