@@ -13,9 +13,8 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
-from urllib.error import HTTPError
-from urllib.request import ProxyHandler, Request, build_opener
 
+from veltrix.adapters.outbound.blocking import open_response, read_at_most
 from veltrix.ops.findings import CheckResult, failed, ok, warning
 
 TIMEOUT_S: Final = 15.0
@@ -44,29 +43,24 @@ class Api:
 
         Raises `CanaryFailed` if no response arrives.
         """
-        data = b"" if method == "POST" else None
-        if body is not None:
-            data = json.dumps(body).encode()
-        request = Request(f"{self.url}{path}", data, method=method)  # noqa: S310 - http(s) alone is configured
-        request.add_header("content-type", "application/json")
+        data = None if body is None else json.dumps(body).encode()
+        headers = {"content-type": "application/json"}
         if not public:
-            request.add_header("authorization", f"Bearer {self.key}")
+            headers["authorization"] = f"Bearer {self.key}"
         if method == "POST":
-            request.add_header("idempotency-key", secrets.token_hex(16))
+            headers["idempotency-key"] = secrets.token_hex(16)
+        url = f"{self.url}{path}"
         try:
-            with build_opener(ProxyHandler({})).open(request, timeout=TIMEOUT_S) as response:
-                return response.status, json.loads(response.read(_RESPONSE_MAX_BYTES) or b"null")
-        except HTTPError as error:
-            with error:
-                text = error.read(_RESPONSE_MAX_BYTES)
-            try:
-                return error.code, json.loads(text)
-            except ValueError:
-                return error.code, {}
+            with open_response(method, url, TIMEOUT_S, headers=headers, body=data) as response:
+                text = read_at_most(response, _RESPONSE_MAX_BYTES)
+            if response.is_success:
+                return response.status_code, json.loads(text or b"null")
         except (OSError, ValueError) as error:
-            raise CanaryFailed(
-                f"{self.url} does not answer: {getattr(error, 'reason', None) or error}"
-            ) from error
+            raise CanaryFailed(f"{self.url} does not answer: {error}") from error
+        try:
+            return response.status_code, json.loads(text)
+        except ValueError:
+            return response.status_code, {}
 
     def request_ok(self, step: str, method: str, path: str, body: Any = None, *, public: bool = False) -> Any:
         """Send a request and return its JSON body.

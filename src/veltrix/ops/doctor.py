@@ -13,15 +13,13 @@ import time
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
-from email.message import Message
 from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import Final
-from urllib.error import HTTPError
-from urllib.request import ProxyHandler, build_opener
 
 from msgspec import convert
 
+from veltrix.adapters.outbound.blocking import open_response, read_at_most
 from veltrix.adapters.sqlite.faults import permission_advice
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.data_directory import DataDirectory
@@ -341,14 +339,10 @@ def _registration_url(config: Config) -> str:
     return config.http.url()
 
 
-def _get_readiness(url: str) -> tuple[int, Message, bytes]:
+def _get_readiness(url: str) -> tuple[int, Mapping[str, str], bytes]:
     """Return the status, headers and body of `/readyz`."""
-    try:
-        response = build_opener(ProxyHandler({})).open(f"{url}/readyz", timeout=TIMEOUT_S)
-    except HTTPError as error:
-        response = error
-    with response:
-        return response.status, response.headers, response.read(65_536)
+    with open_response("GET", f"{url}/readyz", TIMEOUT_S) as response:
+        return response.status_code, response.headers, read_at_most(response, 65_536)
 
 
 def _check_registration_service(url: str, reported_checks: Collection[str]) -> list[CheckResult]:
@@ -356,14 +350,14 @@ def _check_registration_service(url: str, reported_checks: Collection[str]) -> l
 
     If it is ready, problems from `reported_checks` are not reported a second time.
     """
-    requested_s = time.time()
     try:
         status, headers, body = _get_readiness(url)
+        received_s = time.time()
         document = json.loads(body)
         checks: dict[str, bool] = document["checks"]
         problems = convert(document.get("problems", []), list[Diagnosis])
     except (OSError, ValueError, KeyError, TypeError) as error:
-        message = f"{url} does not answer like registration: {getattr(error, 'reason', None) or error}"
+        message = f"{url} does not answer like registration: {error}"
         return [
             failed(
                 "registration", message, "start it (veltrix serve, veltrix run registration), or set --url"
@@ -373,7 +367,7 @@ def _check_registration_service(url: str, reported_checks: Collection[str]) -> l
         problems = [problem for problem in problems if problem.check not in reported_checks]
     results = judge_service(url, checks, problems, ready=status == 200)
     if date := headers.get("date"):
-        ahead_s = parsedate_to_datetime(date).timestamp() - requested_s
+        ahead_s = parsedate_to_datetime(date).timestamp() - received_s
         if abs(ahead_s) > SKEW_DANGER_S:
             message = f"{abs(ahead_s):.0f} s {'ahead of' if ahead_s > 0 else 'behind'} this machine's"
             results.append(

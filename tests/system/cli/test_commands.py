@@ -101,7 +101,7 @@ sys.exit(app.run())
 
 
 @pytest.mark.parametrize(
-    "module", ["rich", "structlog", "prometheus_client", "uvicorn", "importlib.metadata", "asyncio"]
+    "module", ["rich", "httpx2", "structlog", "prometheus_client", "uvicorn", "importlib.metadata", "asyncio"]
 )
 def test_help_imports_nothing_heavy(tmp_path, module):
     code = f"""
@@ -136,12 +136,12 @@ def test_importing_the_embedded_app_does_not_import_the_http_service(tmp_path):
     assert result.returncode == 0, result.stderr
 
 
-def test_a_server_starts_without_importing_aiohttp(tmp_path):
+def test_a_server_starts_without_importing_an_http_client(tmp_path):
     modules = "veltrix.app.embedded, veltrix.app.registration, veltrix.services.registration.service"
     adapters = "veltrix.adapters.payment_providers.stripe, veltrix.adapters.webhook"
     code = f"import sys, {modules}, {adapters}; print(*sys.modules)"
     imported = subprocess.check_output([sys.executable, "-c", code], env=environment(tmp_path), text=True)
-    assert "aiohttp" not in imported.split()
+    assert not {"aiohttp", "httpx2"} & set(imported.split())
 
 
 @pytest.mark.parametrize("service", ["processing", "ticker"])

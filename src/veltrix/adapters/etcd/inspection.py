@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import http.client
 import ssl
 import time
 import uuid
@@ -151,22 +150,18 @@ def _status(endpoint: Endpoint, settings: EtcdSettings) -> rpc.StatusResponse | 
 
 def _clock_ahead_s(settings: EtcdSettings, address: str) -> float | None:
     """Return the smallest possible offset of the endpoint's clock, based on its HTTP Date header."""
-    connection: http.client.HTTPConnection
-    timeout_s = settings.call_timeout_s
-    if settings.tls:
-        connection = http.client.HTTPSConnection(address, timeout=timeout_s, context=_tls(settings))
-    else:
-        connection = http.client.HTTPConnection(address, timeout=timeout_s)
+    import httpx2  # takes long to import
+
+    url = f"{'https' if settings.tls else 'http'}://{address}/version"
+    tls = _tls(settings) if settings.tls else False
     try:
-        sent_s = time.time()
-        connection.request("GET", "/version")
-        date_header = connection.getresponse().getheader("Date")
-        received_s = time.time()
-        server_time_s = parsedate_to_datetime(date_header or "").timestamp()
-    except (OSError, http.client.HTTPException, ValueError, TypeError):
+        with httpx2.Client(verify=tls, timeout=settings.call_timeout_s, trust_env=False) as client:
+            sent_s = time.time()
+            with client.stream("GET", url) as response:
+                received_s = time.time()
+        server_time_s = parsedate_to_datetime(response.headers.get("date", "")).timestamp()
+    except (httpx2.HTTPError, httpx2.InvalidURL, ValueError, TypeError):
         return None
-    finally:
-        connection.close()
     # The server read its clock between `sent_s` and `received_s`, and rounded the time down.
     min_offset_s = server_time_s - received_s
     max_offset_s = server_time_s + _DATE_HEADER_RESOLUTION_S - sent_s

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import IO, Annotated, Any, Final
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
+
+if TYPE_CHECKING:
+    import httpx2  # takes long to import
 
 _TIMEOUT_S: Final = 30.0
 Url = Annotated[
@@ -47,7 +50,7 @@ def stream_json_lines(path: str, url: str, key: str) -> Iterator[Any]:
 
     complete = False
     with _open_response("GET", path, url, key, None) as response:
-        for raw in response:
+        for raw in _lines(response):
             line = json.loads(raw)
             complete = bool(line.get("complete"))
             yield line
@@ -55,14 +58,24 @@ def stream_json_lines(path: str, url: str, key: str) -> Iterator[Any]:
         raise Failure("the answer ended too early", "try again; the log of registration says why")
 
 
-@contextmanager
-def _open_response(method: str, path: str, url: str, key: str, body: Any) -> Iterator[IO[bytes]]:
-    """Send a request and yield the response body as a stream. Raises `Failure`."""
-    import json
-    import urllib.error
-    import urllib.parse
-    import urllib.request
+def _lines(response: httpx2.Response) -> Iterator[bytes]:
+    """Yield the whole lines that arrive. `iter_lines` would also split at separators within JSON strings."""
+    import httpx2
 
+    unfinished = b""
+    with suppress(httpx2.RemoteProtocolError):  # the caller notices that the last line is missing
+        for chunk in response.iter_bytes():
+            *lines, unfinished = (unfinished + chunk).split(b"\n")
+            yield from lines
+
+
+@contextmanager
+def _open_response(method: str, path: str, url: str, key: str, body: Any) -> Iterator[httpx2.Response]:
+    """Send a request and yield its successful response, with an unread body. Raises `Failure`."""
+    import json
+    import urllib.parse
+
+    from veltrix.adapters.outbound.blocking import environment_proxy, open_response
     from veltrix.cli.common.failures import Failure
     from veltrix.formats.formatting.codes import parse_secret
 
@@ -76,13 +89,14 @@ def _open_response(method: str, path: str, url: str, key: str, body: Any) -> Ite
     if body is not None:
         headers["content-type"] = "application/json"
     data = None if body is None else json.dumps(body).encode()
-    request = urllib.request.Request(f"{base_url}{path}", data, headers, method=method)  # noqa: S310 - checked
     try:
-        with urllib.request.urlopen(request, timeout=_TIMEOUT_S) as response:  # noqa: S310 - checked above
+        proxy = environment_proxy(base_url)
+        with open_response(
+            method, f"{base_url}{path}", _TIMEOUT_S, headers=headers, body=data, proxy=proxy
+        ) as response:
+            if not response.is_success:
+                raise _failure_from_response(response.status_code, response.read())
             yield response
-    except urllib.error.HTTPError as error:
-        with error:
-            raise _failure_from_response(error.code, error.read()) from None
     except (OSError, ValueError) as error:
         raise Failure(f"cannot reach {base_url}: {error}", "check that it runs, and --url") from None
 

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import json
+import re
 import time
 from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any, Final
-from urllib.error import HTTPError, URLError
-from urllib.request import OpenerDirector, ProxyHandler, build_opener
 
 from msgspec import MsgspecError, convert
 
+from veltrix.adapters.outbound.blocking import open_response, read_at_most
 from veltrix.observability.diagnosis import Diagnosis
 
 TIMEOUT_S: Final = 2.0
@@ -88,37 +88,35 @@ def fetch_all(urls: Iterable[str]) -> list[Scrape]:
 
 def fetch(url: str) -> Scrape:
     """Fetch the metrics and the busiest events of a process."""
-    opener = build_opener(ProxyHandler({}))
-    at_s = time.monotonic()
     try:
-        with opener.open(f"{url}/metrics", timeout=TIMEOUT_S) as response:
-            text = response.read(RESPONSE_MAX_BYTES).decode("utf-8", "replace")
+        with open_response("GET", f"{url}/metrics", TIMEOUT_S) as response:
+            at_s = time.monotonic()  # rates must not include the time that the first request takes to import
+            if not response.is_success:
+                return Scrape(url, at_s, error=f"answers {response.status_code} {response.reason_phrase}")
+            text = read_at_most(response, RESPONSE_MAX_BYTES).decode("utf-8", "replace")
         scrape = Scrape(url, at_s, parse_metrics(text))
     except (OSError, ValueError) as error:
-        return Scrape(url, at_s, error=_describe_error(error))
+        return Scrape(url, time.monotonic(), error=_describe_error(error))
     if not scrape.samples:
         scrape.error = "answers, but is no process of Veltrix"
         return scrape
     try:
-        with opener.open(f"{url}/hot-events", timeout=TIMEOUT_S) as response:
-            document = json.loads(response.read(RESPONSE_MAX_BYTES))
-        scrape.hot_events = list(document["events"])[:HOT_EVENTS_MAX]
+        scrape.hot_events = list(_fetch_json(f"{url}/hot-events")["events"])[:HOT_EVENTS_MAX]
     except (OSError, ValueError, KeyError, TypeError):
         scrape.hot_events = []  # the process does not serve /hot-events, or has no events
-    scrape.problems = _fetch_problems(opener, url)
+    scrape.problems = _fetch_problems(url)
     return scrape
 
 
-def _fetch_problems(opener: OpenerDirector, url: str) -> list[Diagnosis] | None:
+def _fetch_json(url: str) -> Any:
+    with open_response("GET", url, TIMEOUT_S) as response:
+        return json.loads(read_at_most(response, RESPONSE_MAX_BYTES))
+
+
+def _fetch_problems(url: str) -> list[Diagnosis] | None:
     """Fetch the problems that `/readyz` reports, or return None if they cannot be read."""
     try:
-        try:
-            with opener.open(f"{url}/readyz", timeout=TIMEOUT_S) as response:
-                text = response.read(RESPONSE_MAX_BYTES)
-        except HTTPError as error:  # a 503 response also lists the problems
-            with error:
-                text = error.read(RESPONSE_MAX_BYTES)
-        document = json.loads(text)
+        document = _fetch_json(f"{url}/readyz")  # a 503 response also lists the problems
         return convert(document.get("problems"), list[Diagnosis] | None)
     except (OSError, ValueError, AttributeError, MsgspecError):
         return None
@@ -138,9 +136,5 @@ def parse_metrics(text: str) -> Samples:
 
 
 def _describe_error(error: Exception) -> str:
-    if isinstance(error, HTTPError):
-        error.close()
-        return f"answers {error.code} {error.reason}"
-    reason = error.reason if isinstance(error, URLError) else error
-    text = str(getattr(reason, "strerror", None) or reason or type(reason).__name__)
+    text = re.sub(r"^\[Errno -?\d+\] ", "", str(error)) or type(error).__name__
     return "does not answer in time" if "timed out" in text else text

@@ -10,13 +10,12 @@ import os
 import shutil
 import signal
 import time
-import urllib.error
-import urllib.request
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from veltrix.adapters.outbound.blocking import open_response
 from veltrix.lab.cluster.local import ClusterError, LocalCluster
 from veltrix.lab.cluster.plan import LOOPBACK, Plan, free_ports
 from veltrix.lab.cluster.processes import stop_all
@@ -251,11 +250,8 @@ def _url(port: int) -> str:
 
 
 def _is_ready(name: str, port: int) -> bool:
-    request = urllib.request.Request(_url(port) + _READY_PATHS[name])  # noqa: S310 - this machine's loopback
     try:
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
-            request, timeout=2
-        ) as response:
-            return bool(response.status == 200)
-    except (OSError, urllib.error.URLError):
+        with open_response("GET", _url(port) + _READY_PATHS[name], timeout_s=2) as response:
+            return response.status_code == 200
+    except OSError:
         return False

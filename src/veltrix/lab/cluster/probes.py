@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import http.client
 import json
 import logging
 import ssl
 import subprocess
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from veltrix.adapters.outbound.blocking import open_response
 from veltrix.lab.cluster.launch import Launcher
 from veltrix.observability.diagnosis import CHECK_EXPLANATIONS
 from veltrix.ops.setup.cluster_files.postgres import SUPERUSER
@@ -75,23 +75,17 @@ def _parse_readiness(body: Any) -> ProbeResult:
     return ProbeResult(body.get("status") == "ready", role, reason=". ".join(problems))
 
 
-def connect(endpoint: str, tls: ssl.SSLContext | None, timeout_s: float) -> http.client.HTTPConnection:
-    if tls:
-        return http.client.HTTPSConnection(endpoint, timeout=timeout_s, context=tls)
-    return http.client.HTTPConnection(endpoint, timeout=timeout_s)
+def url_of(endpoint: str, path: str, tls: ssl.SSLContext | None) -> str:
+    return f"{'https' if tls else 'http'}://{endpoint}{path}"
 
 
 def _get(
     endpoint: str, path: str, tls: ssl.SSLContext | None = None, accepted: Sequence[int] = (200,)
 ) -> bytes:
     """Return the body of a response with an accepted status, or else empty bytes."""
-    with (
-        suppress(OSError, http.client.HTTPException),
-        closing(connect(endpoint, tls, TIMEOUT_S)) as connection,
-    ):
-        connection.request("GET", path)
-        response = connection.getresponse()
-        if response.status in accepted:
+    url = url_of(endpoint, path, tls)
+    with suppress(OSError), open_response("GET", url, TIMEOUT_S, tls=tls) as response:
+        if response.status_code in accepted:
             return response.read()
     return b""
 

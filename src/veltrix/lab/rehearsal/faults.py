@@ -7,21 +7,21 @@ partition to another process. The engines are Kafka, etcd and PostgreSQL.
 
 from __future__ import annotations
 
-import http.client
 import json
 import subprocess
 import time
 from base64 import b64encode
 from collections import Counter
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack, closing
+from contextlib import ExitStack
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
+from veltrix.adapters.outbound.blocking import open_response
 from veltrix.lab.cluster.local import READY_S, ClusterError, LocalCluster
 from veltrix.lab.cluster.network import Direction
-from veltrix.lab.cluster.probes import connect, kafka_admin
+from veltrix.lab.cluster.probes import kafka_admin, url_of
 from veltrix.lab.rehearsal.measures import OffsetWatcher
 from veltrix.lab.rehearsal.provider import Provider
 from veltrix.lab.rehearsal.slowdowns import slow_disk, throttled
@@ -311,12 +311,13 @@ def _switch_over(context: FaultContext, leader: Node, target: Node) -> None:
     if launcher.credentials:
         login = f"patroni:{launcher.credentials.password('patroni_api')}"
         headers["Authorization"] = f"Basic {b64encode(login.encode()).decode()}"
-    body = json.dumps({"leader": leader.name, "candidate": target.name})
+    body = json.dumps({"leader": leader.name, "candidate": target.name}).encode()
+    tls = launcher.tls_context()
+    url = url_of(leader.endpoint("rest"), "/switchover", tls)
     try:
-        with closing(connect(leader.endpoint("rest"), launcher.tls_context(), 20)) as connection:
-            connection.request("POST", "/switchover", body, headers)
-            connection.getresponse().read()
-    except (OSError, http.client.HTTPException) as error:
+        with open_response("POST", url, timeout_s=20, headers=headers, body=body, tls=tls) as response:
+            response.read()
+    except OSError as error:
         raise ClusterError(f"{leader.name} did not switch over: {error}") from error
 
 

@@ -6,12 +6,10 @@ screen. An incident is a notable change between two frames. "registration", "pro
 """
 
 import json
-import threading
-from contextlib import contextmanager
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
+from tests.support.static_pages import serve_pages
 from veltrix.cli.top.scraping import Scrape, fetch, parse_metrics
 from veltrix.cli.top.view import View, quantile
 from veltrix.observability import catalogue
@@ -211,32 +209,6 @@ def test_existing_problems_are_shown_once_with_remedy_in_first_frame():
     pages[0].problems = None
     [first, *_] = View().frame(pages[:1], "t0").problems
     assert first["problem"] == "Kafka does not answer", "older versions report only readiness checks"
-
-
-@contextmanager
-def serve_pages(pages):
-    """Serve `pages`, a mapping of path to (status, body), and yield the server's URL."""
-
-    class Handler(BaseHTTPRequestHandler):
-        def do_GET(self):
-            status, body = pages.get(self.path, (404, b""))
-            self.send_response(status)
-            self.send_header("content-length", str(len(body)))
-            self.end_headers()
-            self.wfile.write(body)
-
-        def log_message(self, *_):
-            """Suppress request logging."""
-
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    thread = threading.Thread(target=server.serve_forever, args=(0.02,))
-    thread.start()
-    try:
-        yield f"http://127.0.0.1:{server.server_address[1]}"
-    finally:
-        server.shutdown()
-        thread.join()
-        server.server_close()
 
 
 @pytest.mark.parametrize(

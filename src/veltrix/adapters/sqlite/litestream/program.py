@@ -16,7 +16,7 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 from http import HTTPStatus
-from http.client import HTTPConnection, HTTPException
+from http.client import HTTPConnection, HTTPException  # noqa: TID251 - importing httpx2 delays the start
 from pathlib import Path
 from typing import Final, NamedTuple
 

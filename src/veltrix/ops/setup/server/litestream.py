@@ -5,12 +5,11 @@ from __future__ import annotations
 import platform
 import tarfile
 from hashlib import sha256
-from http.client import HTTPException
 from io import BytesIO
 from pathlib import Path
 from typing import Final
-from urllib.request import urlopen
 
+from veltrix.adapters.outbound.blocking import environment_proxy, open_response, read_at_most
 from veltrix.adapters.sqlite.durable_files import write_durably
 from veltrix.adapters.sqlite.litestream.program import RELEASE
 from veltrix.domain import limits
@@ -34,9 +33,11 @@ def install_litestream(target: Path) -> None:
     architecture, checksum = ARCHIVES[platform.machine()]
     url = f"{URL}/litestream-{RELEASE}-linux-{architecture}.tar.gz"
     try:
-        with urlopen(url, timeout=limits.REPLICA_REQUEST_S) as response:  # noqa: S310 - a constant URL
-            content = response.read(_LITESTREAM_ARCHIVE_MAX_BYTES)
-    except (OSError, HTTPException) as error:
+        with open_response("GET", url, limits.REPLICA_REQUEST_S, proxy=environment_proxy(url)) as response:
+            if not response.is_success:
+                raise OSError(f"HTTP Error {response.status_code}: {response.reason_phrase}")
+            content = read_at_most(response, _LITESTREAM_ARCHIVE_MAX_BYTES)
+    except (OSError, ValueError) as error:
         raise Unavailable(f"{url} cannot be downloaded ({error}); {_REMEDY}") from error
     if sha256(content).hexdigest() != checksum:
         raise Unavailable(f"{url} does not have the expected checksum; {_REMEDY}")

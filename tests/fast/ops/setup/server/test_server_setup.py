@@ -11,6 +11,7 @@ from hashlib import sha256
 import pytest
 
 from tests.support.paths import ROOT
+from tests.support.static_pages import serve_pages
 from veltrix.config import ConfigError, load
 from veltrix.ops.setup.server import litestream
 from veltrix.ops.setup.server.settings import plan_settings
@@ -95,14 +96,22 @@ def test_litestream_is_installed_only_with_the_pinned_checksum(tmp_path, monkeyp
     (tmp_path / "program").write_text("program")
     with tarfile.open(archive, "w:gz") as file:
         file.add(tmp_path / "program", "litestream")
-    monkeypatch.setattr(litestream, "URL", tmp_path.as_uri())
     monkeypatch.setattr(platform, "machine", lambda: "x86_64")
-    with pytest.raises(Unavailable, match="checksum"):
-        litestream.install_litestream(target)
-    assert not target.exists()
+    monkeypatch.setenv("no_proxy", "127.0.0.1")
+    pages = {}
+    with serve_pages(pages) as url:
+        monkeypatch.setattr(litestream, "URL", url)
+        with pytest.raises(Unavailable, match=r"cannot be downloaded .HTTP Error 404"):
+            litestream.install_litestream(target)
+        pages[f"/{archive.name}"] = (302, b"", {"location": "/asset"})
+        pages["/asset"] = (200, archive.read_bytes())
+        with pytest.raises(Unavailable, match="checksum"):
+            litestream.install_litestream(target)
+        assert not target.exists()
 
-    monkeypatch.setitem(litestream.ARCHIVES, "x86_64", ("x86_64", sha256(archive.read_bytes()).hexdigest()))
-    litestream.install_litestream(target)
+        checksum = sha256(archive.read_bytes()).hexdigest()
+        monkeypatch.setitem(litestream.ARCHIVES, "x86_64", ("x86_64", checksum))
+        litestream.install_litestream(target)
     assert (target.read_text(), target.stat().st_mode & 0o777) == ("program", 0o755)
 
 
