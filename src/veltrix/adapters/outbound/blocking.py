@@ -60,8 +60,8 @@ def read_at_most(response: httpx2.Response, max_bytes: int) -> bytes:
 
 def environment_proxy(url: str) -> str | None:
     """Return the proxy that `http_proxy`, `https_proxy` and `no_proxy` choose for a URL."""
-    # These send nothing. httpx2's own choice includes `all_proxy`, and fails if that is a SOCKS proxy.
-    from urllib.request import getproxies, proxy_bypass  # noqa: TID251
+    # httpx2's own choice includes `all_proxy`, and fails if that is a SOCKS proxy.
+    from urllib.request import getproxies, proxy_bypass  # noqa: TID251 - these send nothing
 
     parts = urlsplit(url)
     proxy = getproxies().get(parts.scheme)

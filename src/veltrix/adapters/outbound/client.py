@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from yarl import URL
 
-from veltrix.adapters.outbound.addresses import AddressPolicy
+from veltrix.adapters.outbound.addresses import AddressPolicy, parse_ip_literal
 from veltrix.adapters.outbound.guard import Guard, HostResolver
 from veltrix.adapters.outbound.outcomes import ClientResponse, NoResponse, NotSent
 from veltrix.adapters.outbound.route import DIRECT, Route, default_tls
@@ -113,4 +113,6 @@ def _parse_url(text: str) -> URL:
     url = URL(text)
     if url.scheme not in ("https", "http") or not url.raw_host or not url.port:
         raise ValueError(f"{url.scheme or 'it'} is neither https nor http with a host")
+    if ":" not in url.raw_host and (address := parse_ip_literal(url.raw_host)):
+        url = url.with_host(address)  # aiohttp refuses notations such as `10.1`
     return url.with_user(None)

@@ -420,6 +420,12 @@ async def test_every_spelling_of_loopback_is_refused(host):
     assert receiver.requests == []
 
 
+async def test_an_allowed_address_is_reached_in_a_short_notation(poster):
+    async with running_receiver() as receiver:
+        attempt = await poster.post(make_post(receiver.url.replace("127.0.0.1", "127.1")))
+    assert attempt.sent is SendOutcome.ACCEPTED
+
+
 @pytest.mark.parametrize("scheme", ["http", "https"])
 async def test_an_ip_address_in_the_url_is_checked_like_a_resolved_one(scheme):
     poster = WebhookPoster()
