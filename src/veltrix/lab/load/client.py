@@ -1,6 +1,6 @@
 """A fast HTTP/1.1 client for load tests, with many kept-alive connections and one request at a time on each.
 
-A general client needs 0.1 to 2 ms of CPU for each request, so a test would measure the client. This one only
+With aiohttp, a request needs several times the CPU time, so a test would measure the client. This one only
 writes prepared bytes, and returns status and body in a callback.
 """
 
