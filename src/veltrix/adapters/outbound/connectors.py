@@ -80,7 +80,8 @@ class Connector(aiohttp.TCPConnector):
             limit_per_host=OUTBOUND_CONNECTIONS_PER_HOST,
             keepalive_timeout=_OUTBOUND_CONNECTION_IDLE_S,
         )
-        self._factory = partial[ResponseHandler](_Protocol, loop=asyncio.get_running_loop())
+        loop = asyncio.get_running_loop()
+        self._factory = partial(_Protocol, loop=loop)  # type: ignore[assignment] # it is a subclass
         self._guard = guard
         self._timeout_s = timeout_s
 
