@@ -156,6 +156,19 @@ class Integer:
 
 
 @dataclass(frozen=True)
+class RulesVersion(Integer):
+    """A version of the rules. One below the minimum is usually a pin that an earlier update left behind."""
+
+    def parse(self, value: Any, base: Path) -> int:
+        if type(value) is int and value < self.minimum:
+            raise InvalidSetting(
+                "is older than the rules of this release",
+                f"remove the setting, or choose {self.minimum} to be able to go back to the previous release",
+            )
+        return super().parse(value, base)
+
+
+@dataclass(frozen=True)
 class Duration(StringKind):
     """A duration with a unit, stored in seconds."""
 

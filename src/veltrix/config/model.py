@@ -28,6 +28,7 @@ from veltrix.config.kinds import (
     Origins,
     PublicUrl,
     PublicUrls,
+    RulesVersion,
     Secret,
     SecretText,
     Size,
@@ -204,7 +205,7 @@ class Processing:
         "How often Veltrix checks for due work, such as holds that expire.",
     )
     rules_version: int = setting(
-        Integer(limits.BASE_RULES, limits.NEWEST_RULES),
+        RulesVersion(limits.BASE_RULES, limits.NEWEST_RULES),
         limits.NEWEST_RULES,
         "Newest rules version that partitions use. Processes cannot decide partitions with a newer version "
         "than they support: keep the old value until all processes are upgraded and you no longer need to "

@@ -143,6 +143,11 @@ def test_problems_of_all_sources_are_reported_together(tmp_path):
         ("[http]\nport = true", ":2: http.port = true is a boolean, not a whole number"),
         ("[http]\nport = 1.5", ":2: http.port = 1.5 is a number, not a whole number"),
         ("[http]\nport = 65536", ":2: http.port = 65536 is too large; choose a number from 0 to 65,535"),
+        (
+            "[processing]\nrules_version = 15",
+            "is older than the rules of this release; remove the setting, or",
+        ),
+        ("[processing]\nrules_version = 99", ":2: processing.rules_version = 99 is too large"),
         ("[http]\nport = -1", ":2: http.port = -1 is too small"),
         ("[http]\nport = " + "9" * 100, ":2: http.port = a huge number is too large"),
         ("[http]\nwait_default = 10", ":2: http.wait_default = 10 has no unit; write it with one, for"),
