@@ -136,7 +136,8 @@ class Incident:
         await self._api("POST", self._concert_path("transfer-refunds/confirm"), {"sent": False})
         # Import a bank transfer that matches no order.
         statement = f"Date,Amount,Currency,Name,Purpose\n{datetime.now(UTC).date()},12.00,EUR,Kim,Tickets\n"
-        await self._api("POST", self._concert_path("payments"), content=statement, content_type="text/csv")
+        path = f"/v1/bank-statements?event={self._concert}"
+        await self._api("POST", path, content=statement, content_type="text/csv")
         await self._api("POST", "/v1/mail-status/catch-ups")  # sends undelivered tickets
         await self._wait_for("/v1/jobs", kind="answers", status="done")  # deletes Pia's form answers
         await self._exceed_mailbox_limit()
