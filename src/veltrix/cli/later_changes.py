@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from veltrix.ops.restoring.repair import ListedChange, RestoreReport
 
 _MINUTE_CHARS: Final = len("2026-12-20T14:30")
-_PREVIEW_FIELDS: Final = ("later_changes", "later_activity", "may_have_returned")
+_PREVIEW_FIELDS: Final = ("later_changes", "later_activity", "may_have_returned", "open_items")
 
 
 def fetch_later_state(config: Config, old: Path | None, *, is_replacement: bool, quiet: bool) -> None:
@@ -71,6 +71,7 @@ def review_changes(config: Config, report: RestoreReport, *, preview: bool, as_j
     After a preview or a refusal, exit and leave the restore unfinished.
     """
     from veltrix.app.data_directory import DataDirectory
+    from veltrix.cli.common.open_items import print_open_items
 
     if as_json:
         if preview:
@@ -93,6 +94,8 @@ def review_changes(config: Config, report: RestoreReport, *, preview: bool, as_j
     elif preview and not changes:
         print_text("Nothing was revoked, removed or erased since the backup.")
     must_confirm = repeated and sys.stdin.isatty() and sys.stdout.isatty()
+    if preview or must_confirm:
+        print_open_items(report.open_items)
     if preview or (must_confirm and not typer.confirm("Repeat them?")):
         print_text(
             "Nothing was repeated, and the restore is not complete. To complete it, run "

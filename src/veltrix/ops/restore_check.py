@@ -12,7 +12,7 @@ from veltrix.config import Config
 from veltrix.formats.encoding.encryption import DecryptionError
 from veltrix.foundation.records.restores import RestoreStore
 from veltrix.ops.payment_check import read_only_stores, read_open_items
-from veltrix.ops.restoring.later_state import require_same_installation
+from veltrix.ops.restoring.later_state import is_ledger_behind, require_same_installation
 from veltrix.ops.restoring.losses import unreadable_data
 from veltrix.ops.restoring.orders import later_orders, lost_orders, uncompared_orders
 from veltrix.ops.restoring.repair import RestoreReport
@@ -41,6 +41,8 @@ async def check_restore(config: Config, old: Config | None = None) -> RestoreRep
             try:
                 async with read_only_stores(old) as later:
                     items += await lost_orders(restored.queries, later.queries, later.vault, backup_ms)
+                    if await is_ledger_behind(later.queries, old.data.directory):
+                        items.append(uncompared_orders(restore))
             except (PortError, DecryptionError) as error:
                 item = uncompared_orders(restore)
                 items.append(replace(item, said=f"{item.said} ({error})"))

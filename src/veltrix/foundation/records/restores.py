@@ -74,7 +74,7 @@ class Restore(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def holds_until_ms(self) -> int:
-        """The time until which seats stay reserved, so that lost bank transfers can be recorded again."""
+        """The time to which a restore extends holds, so that lost bank transfers can be recorded again."""
         return self.restored_ms + limits.HOLD_AFTER_RESTORE_DAYS * limits.DAY_MS
 
 

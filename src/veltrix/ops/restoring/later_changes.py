@@ -17,9 +17,10 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.formats.encoding.encryption import DecryptionError
+from veltrix.foundation.records.restores import Restore
 from veltrix.foundation.schemas.registration_responses import format_timestamp
 from veltrix.ops.activity import summarize_activity
-from veltrix.ops.open_items import printable
+from veltrix.ops.open_items import OpenItem, printable
 from veltrix.ops.restoring import later_access, later_privacy
 from veltrix.ops.restoring.comparison import Comparison, LaterChange
 from veltrix.ops.restoring.later_access import revoked_records
@@ -63,7 +64,8 @@ class AccessOptions:
     skip_after_ms: int | None = None
     suspend: bool = False
     review: Callable[[RestoreReport], None] = lambda _: None
-    """Gets the report before anything is repeated. An exception leaves the restore unfinished."""
+    """Gets the report before anything is repeated, with only the operator's open items. An exception leaves
+    the restore unfinished."""
 
 
 @dataclass(slots=True)
@@ -100,7 +102,9 @@ class LaterChanges:
         self.report.later_state_until = format_timestamp(self.later.until_ms) if self.later.until_ms else None
         queries = session.foundation.ports.queries
         self.report.later_activity = await summarize_activity(comparison.audit_entries, queries)
-        self.options.review(self.report)
+        # Only the operator's item is final: the restore may yet recover the payments of listed orders.
+        warnings = [item for item in await self._compare_orders(session, None) if not item.organizer]
+        self.options.review(replace(self.report, open_items=warnings))
 
     async def repeat(self, session: RestoreSession) -> None:
         await self._end_sign_ins()
@@ -115,18 +119,22 @@ class LaterChanges:
         restores = session.foundation.stores.restores
         restore = await restores.last()
         assert restore is not None, "take_precautions has saved the restore"
-        try:  # now that recovered payments are no difference
-            later_stores = surviving(self.later.queries), surviving(self.later.vault)
-            queries = session.foundation.ports.queries
-            self.report.open_items += await lost_orders(queries, *later_stores, restore.backup_ms)
-        except (PortError, DecryptionError):
-            if self.later.exists:
-                self.report.open_items.append(uncompared_orders(restore))
+        self.report.open_items += await self._compare_orders(session, restore)
         for organizer in self._organizers:  # also those without events have access to check
             await restores.announce(organizer, restore)
         is_privacy_repeated = all(self._is_repeated(kind) for kind in (SUPPRESSIONS, CONSENTS, ERASURES))
         is_lost = restore.privacy_requests_lost or not is_privacy_repeated
         await restores.save(msgspec.structs.replace(restore, privacy_requests_lost=is_lost, is_complete=True))
+
+    async def _compare_orders(self, session: RestoreSession, restore: Restore | None) -> list[OpenItem]:
+        """List the lost orders, and add an item for the operator if the later state cannot show them all."""
+        try:
+            later_stores = surviving(self.later.queries), surviving(self.later.vault)
+            queries = session.foundation.ports.queries
+            lost = await lost_orders(queries, *later_stores, restore.backup_ms if restore else 0)
+        except (PortError, DecryptionError):
+            return [uncompared_orders(restore)] if self.later.exists else []
+        return [*lost, uncompared_orders(restore)] if self.later.is_ledger_behind else lost
 
     def _is_repeated(self, kind: str) -> bool:
         """Whether all later changes of this kind were found, and none was skipped."""

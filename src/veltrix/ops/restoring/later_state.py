@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from veltrix.adapters import sqlite
+from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.sql.access import SqlAccess
 from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sql.members import SqlMembers
@@ -56,6 +57,8 @@ class LaterState:
     vault: Vault | None = None
     read_erasures: Callable[[], Sequence[bytes]] | None = None
     """Returns the erasures that the restored log lacks."""
+    is_ledger_behind: bool = False
+    """Whether the later log has commands whose results `queries` lacks."""
     until_ms: int = 0
     """The time up to which the stores are known to have all changes; 0 if none has survived."""
     exists: bool = False
@@ -132,10 +135,27 @@ async def opened_later_state(data: DataDirectory) -> AsyncIterator[LaterState]:
         if documents := await open_if_current("documents.db", sqlite.DocumentsFile.open):
             later.documents = SqlDocuments(documents)
         later.queries = await open_if_current("ledger.db", partial(sqlite.SqliteLedger.open, read_only=True))
+        if later.queries:
+            later.is_ledger_behind = await is_ledger_behind(later.queries, data.later)
         later.vault = await open_if_current(VAULT, sqlite.SqliteVault.open)
         if (data.later / LOG).is_file():
             later.read_erasures = partial(later_erasures, data.log, data.later / LOG)
         yield later
+
+
+async def is_ledger_behind(ledger: Queries, directory: Path) -> bool:
+    """Whether the directory's log, if it is readable, has commands that the ledger has not decided."""
+    with suppress(PortError):
+        log = with_generation_offsets(await sqlite.SqliteLog.open(directory / LOG, read_only=True))
+        try:
+            next_offsets = {head.partition: head.next_offset for head in await ledger.heads()}
+            for partition in range(log.identity.partitions):
+                first, end = await log.bounds(partition)
+                if max(first, next_offsets.get(partition, 0)) < end:
+                    return True
+        finally:
+            await log.close()
+    return False
 
 
 def require_same_installation(directory: Path, other: Path, source: Path) -> None:

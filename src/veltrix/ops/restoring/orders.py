@@ -6,12 +6,14 @@ uploads and mailed invoices. Each finding is an `OpenItem` that tells the operat
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.orders.registration import Registration
+from veltrix.domain.organizer_names import CANARY_ORGANIZER
 from veltrix.domain.rules.restores import invoice_range
 from veltrix.formats.encoding.encryption import DecryptionError
 from veltrix.formats.encoding.file_answers import file_name
@@ -92,7 +94,7 @@ async def later_orders(stores: ReadOnlyStores, after_ms: int) -> list[OpenItem]:
     """List the orders that a replaced server changed after `after_ms`, which its replacement may lack."""
     return [
         await _later_order_item(stores.vault, event, order)
-        async for event, order in orders_of_all_events(stores.queries)
+        async for event, order in _real_orders(stores.queries)
         if order.changed_ms > after_ms
     ]
 
@@ -102,7 +104,7 @@ async def lost_orders(
 ) -> list[OpenItem]:
     """List the later state's orders that the restored ledger lacks, then those that have lost a change."""
     missing, changed = [], []
-    async for event, order in orders_of_all_events(later):
+    async for event, order in _real_orders(later):
         restored_order = await restored.registration(order.id, deleted=True)
         if restored_order is None:
             missing.append(await _later_order_item(later_vault, event, order))
@@ -113,15 +115,22 @@ async def lost_orders(
 
 
 def uncompared_orders(restore: Restore | None) -> OpenItem:
-    """Return the item that replaces the list of `lost_orders` if the later data cannot be read."""
+    """Return the item which says that the list of `lost_orders` is missing or incomplete."""
     period = "since the backup"
     if restore:
         period = f"from {format_timestamp(restore.lost_from_ms)} to {format_timestamp(restore.restored_ms)}"
     text = (
-        f"Orders {period} may be lost, and cannot be listed: the later data's ledger.db or vault.db is "
+        f"Orders {period} may be lost without being listed: the later data's ledger.db or vault.db is "
         "missing, outdated or damaged."
     )
     return OpenItem("orders_not_compared", "", text, _UNCOMPARED_ORDERS_REMEDY)
+
+
+async def _real_orders(queries: Queries) -> AsyncIterator[tuple[Event, Registration]]:
+    """Yield all orders but the test orders of `veltrix doctor`."""
+    async for event, order in orders_of_all_events(queries):
+        if event.organizer != CANARY_ORGANIZER:
+            yield event, order
 
 
 async def _later_order_item(vault: Vault, event: Event, order: Registration) -> OpenItem:

@@ -127,8 +127,8 @@ async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
     refund_files = RefundFileStore(documents, stores.signer, entropy)
     refunds = UnconfirmedRefunds(documents, queries, stores.signer, entropy, restores, refund_files)
     upload_remedy = (
-        f"The organizer uploads the bank statements since {format_timestamp(restore.backup_ms)} again. The "
-        f"seats are held until {format_timestamp(restore.holds_until_ms)} at least."
+        f"The organizer uploads the bank statements since {format_timestamp(restore.backup_ms)} again, "
+        "before the holds end."
     )
     items: list[OpenItem] = []
     events_by_organizer: dict[str, list[str]] = {}
@@ -142,9 +142,12 @@ async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
                 items.append(
                     event_item("repeated_numbers", event, "numbers may be given twice", _REPEAT_REMEDY)
                 )
-            count = await _count_awaited_transfers(queries, event, restore)
+            count, held_until_ms = await _awaited_transfers(queries, event, restore)
             if count and not await restores.has_statement(event, restore):
-                message = f"{count} registration(s) wait for a bank transfer that may have arrived"
+                message = (
+                    f"{count} registration(s) wait for a bank transfer that may have arrived; "
+                    f"the first hold ends at {format_timestamp(held_until_ms)}"
+                )
                 items.append(event_item("bank_transfers", event, message, upload_remedy, registrations=count))
             orders = await _order_ids(queries, await refunds.registrations(event)) - counted_orders
             counted_orders |= orders
@@ -305,12 +308,17 @@ async def submit(
     return outcome
 
 
-async def _count_awaited_transfers(queries: Queries, event: Event, restore: Restore) -> int:
-    """Count the orders from before the restore that still await a bank transfer."""
-    count = 0
+async def _awaited_transfers(queries: Queries, event: Event, restore: Restore) -> tuple[int, int]:
+    """Count the orders from before the restore that still await a bank transfer, and find when the first of
+    their holds ends. No hold outlasts its event, or the days and time slots of its tickets.
+    """
+    count, held_until_ms = 0, event.spec.effective_end_ms()
     async for registrations in _awaiting_transfer(queries, event):
-        count += sum(registration.decided_ms < restore.restored_ms for registration in registrations)
-    return count
+        for registration in registrations:
+            if registration.decided_ms < restore.restored_ms:
+                count += 1
+                held_until_ms = min(held_until_ms, registration.hold_deadline_ms or held_until_ms)
+    return count, held_until_ms
 
 
 async def _awaiting_transfer(queries: Queries, event: Event) -> AsyncIterator[list[Registration]]:

@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 import sqlite3
 from contextlib import closing
 from datetime import UTC, datetime
@@ -96,12 +97,45 @@ async def test_later_data_without_a_ledger_is_reported_with_the_way_to_keep_its_
     old = await move_away(platform)
     for file in old.glob("ledger.db*"):
         file.unlink()
-    for command, expected_code in ((restore, 0), (("restore", "--check"), 1)):
+    _, out = await platform.run(*restore, "--later-data", str(old), "--preview")
+    assert "Orders since the backup may be lost" in " ".join(out.split()), out
+    for command, expected_code in ((("restore",), 0), (("restore", "--check"), 1)):
         code, out = await platform.run(*command, "--later-data", str(old))
         text = " ".join(out.split())
         assert (code, "VERDICT OPEN" in text, "Open for the operator:" in text) == (expected_code, True, True)
         assert re.search(r"Orders from 2\S+ to 2\S+ may be lost", text), out
         assert "`veltrix restore --data OLD` with the release that last used it" in text, out
+
+
+async def test_a_later_ledger_that_is_behind_its_log_lists_its_orders_with_a_warning(platform, tmp_path):
+    site, _, restore = await backed_up_site(platform, tmp_path / "backups")
+    _, listed_buyer = await site.order()
+    assert (await platform.run("backup", str(tmp_path / "newer")))[0] == 0
+    await site.order()
+    old = await move_away(platform)
+    for file in old.glob("ledger.db*"):
+        file.unlink()
+    shutil.copy(next((tmp_path / "newer").iterdir()) / "ledger.db", old)
+
+    async def open_items(*command):
+        _, out = await platform.run(*command, "--later-data", str(old), "--json")
+        return json.loads(out)["open_items"]
+
+    assert [item["kind"] for item in await open_items(*restore, "--preview")] == ["orders_not_compared"]
+    for command in (("restore",), ("restore", "--check")):
+        items = await open_items(*command)
+        assert [item["kind"] for item in items] == ["later_order", "orders_not_compared"]
+        assert listed_buyer in items[0]["said"]
+
+
+async def test_the_doctors_test_order_is_no_lost_order(platform, tmp_path):
+    site, _, restore = await backed_up_site(platform, tmp_path / "backups")
+    _, out = await platform.run("doctor", "--url", platform.url)
+    assert "✓ canary: a registration" in out, out
+    _, buyer = await site.order()
+    old = await move_away(platform)
+    _, out = await platform.run(*restore, "--later-data", str(old), "--json")
+    assert [buyer in item["said"] for item in json.loads(out)["open_items"]] == [True], out
 
 
 async def test_revoking_a_key_lists_what_it_has_done(platform):

@@ -22,6 +22,8 @@ from tests.support.platform import Platform, new_idempotency_key, order_body
 from veltrix.adapters.sqlite.clock import WallClock
 from veltrix.adapters.sqlite.lock import DataDirectoryLock
 from veltrix.domain import limits
+from veltrix.foundation.schemas.registration_requests import parse_instant
+from veltrix.ops.payment_check import read_only_stores
 from veltrix.ops.restore_check import check_restore
 from veltrix.ops.restoring.restore import adopt_log, resolve_held_notices, restore
 from veltrix.ops.stores import links_signer
@@ -200,6 +202,27 @@ async def test_restore_extends_a_hold_whose_bank_transfer_may_have_been_lost(sit
         await RefundFileClient(site, event).import_transfer(ada, IBAN, euros=25)
         assert await site.invoice_numbers(ada) == ["GALA-0001"]
     assert (await restore(site.config, lambda *_: None)).passed
+
+
+@pytest.mark.parametrize("days_left", [3, 30])
+async def test_the_restore_names_the_real_end_of_a_hold(site, days_left):
+    """No hold outlasts its event, so the extension by a week can be cut short."""
+    start = datetime.fromtimestamp(site.clock.now_ms() / 1000, UTC) + timedelta(days=10 + days_left)
+    times = {
+        "starts_at": f"{start:%Y-%m-%dT%H:%M}",
+        "ends_at": f"{start + timedelta(hours=2):%Y-%m-%dT%H:%M}",
+    }
+    async with site.running():
+        ada = await site.buy(await site.open_event(**LARGE_EVENT | times), "Ada")
+    site.back_up()
+    await site.clock.later(10 * DAY_S)
+    (item,) = (await site.restore()).open_items
+    async with read_only_stores(site.config) as stores:
+        deadline_ms = (await stores.queries.registration(ada["id"])).hold_deadline_ms
+    days_held = round((deadline_ms - site.clock.now_ms()) / limits.DAY_MS)
+    assert days_held == min(days_left, limits.HOLD_AFTER_RESTORE_DAYS)
+    named_times_ms = map(parse_instant, re.findall(r"2\S+Z", f"{item.said} {item.remedy}"))
+    assert max(named_times_ms) == deadline_ms
 
 
 async def test_a_refund_by_bank_file_does_not_go_out_twice(site):
