@@ -20,7 +20,7 @@ from tests.support.cluster.releases import LAST_COMMIT, LAST_RELEASE, check_out
 from tests.support.docs.server.debian import debian
 from tests.support.docs.server.wheel import build_wheel
 from veltrix.app.failover.keys import RELEASE
-from veltrix.domain.limits import BASE_RULES
+from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(7200)]
 
@@ -67,6 +67,11 @@ async def patroni_members(site):
     return json.loads(await site.shell("on_one veltrix-host patronictl list --format json"))
 
 
+async def primary_host(site):
+    (primary,) = (member["Host"] for member in await patroni_members(site) if member["Role"] == "Leader")
+    return primary
+
+
 async def count_fenced_hosts(site):
     return sum("Tags" in member for member in await patroni_members(site))
 
@@ -78,7 +83,7 @@ async def doctor(site):
 async def lose_primary(sale):
     """Return the kind of the election. Afterwards, the host is back, and the ten minutes are reset."""
     site = sale.site
-    (primary,) = (member["Host"] for member in await patroni_members(site) if member["Role"] == "Leader")
+    primary = await primary_host(site)
     async with sale.while_people_buy():
         await asyncio.to_thread(site.machines.power_off, primary)
     await asyncio.to_thread(site.machines.boot, primary)
@@ -105,6 +110,15 @@ async def wait_until_armed(sale):
     await sale.until(lambda: all(map(is_armed, NAMES)), "early failover is suspended")
 
 
+async def assert_older_package_is_refused(site):
+    """Mark the ledger as a later release would, after which this cluster cannot sell any more."""
+    update = f"UPDATE ledger.partitions SET rules_version = {NEWEST_RULES + 1}"
+    primary = await primary_host(site)
+    await site.shell(f"echo '{update}' | ssh {primary} runuser -u postgres -- psql veltrix")
+    output = " ".join((await site.shell(f"! {blocks(UPDATE)[0].strip()} 2>&1")).split())
+    assert f"The ledger uses rules {NEWEST_RULES + 1}, but this package knows only" in output
+
+
 async def test_new_cluster_replaces_its_primary_early_without_a_setting(engine_tools, monkeypatch):
     async with empty_hosts(engine_tools, monkeypatch) as site:
         await site.follow("Deploy")
@@ -114,6 +128,7 @@ async def test_new_cluster_replaces_its_primary_early_without_a_setting(engine_t
         assert "early failover would replace it" in await doctor(site)
         assert await lose_primary(sale) == "early"
         await sale.assert_works()
+        await assert_older_package_is_refused(site)
 
 
 async def test_early_failover_works_during_an_update_and_the_cluster_can_go_back(engine_tools, monkeypatch):
