@@ -16,7 +16,7 @@ from typing import BinaryIO, Final
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import EventSpec, QuestionKind, QuestionScope
+from veltrix.domain.events.event import Event, EventSpec, QuestionKind, QuestionScope
 from veltrix.domain.events.event import Question as AskedQuestion
 from veltrix.domain.events.local_times import local_time
 from veltrix.domain.money.currencies import MINOR_DIGITS
@@ -33,13 +33,16 @@ from veltrix.features.imports.parsing.reader_protocol import (
 from veltrix.features.imports.parsing.seating_plans import FilePlan, read_seating_plan
 from veltrix.features.registrations.readable_rows import place_columns
 from veltrix.formats.texts import CONSOLE_LANGUAGES
+from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.schemas.countries import country_names, frozen_country_name
 from veltrix.foundation.schemas.registration_requests import RegisterBody
-from veltrix.foundation.spreadsheets.file_overview import FileOverview, FileReport, ReaderFault
+from veltrix.foundation.spreadsheets.code_pages import likely_code_pages
+from veltrix.foundation.spreadsheets.file_overview import CodePage, FileOverview, FileReport, ReaderFault
 from veltrix.foundation.spreadsheets.workbook_reader import is_workbook
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import decode_body
 from veltrix.observability.logging import get_logger
+from veltrix.ports.branding import Brandings
 from veltrix.ports.isolation import Isolation, Limit, Limits, Task, TaskFailed
 
 _log = get_logger("registration")
@@ -137,14 +140,8 @@ def read_ndjson(raw: bytes, rows_max: int) -> ImportList:
     return ImportList(rows)
 
 
-def build_read_options(
-    spec: EventSpec, rows_max: int, charset: str = "", unknown_columns: str = "", dates: str = ""
-) -> ReadOptions:
-    """Describe the event to the reader process, which matches headings and cells against these texts.
-
-    `unknown_columns` is "refuse" or "ignore", and `dates` is "day_first" or "month_first". An empty value
-    leaves the choice to the reader.
-    """
+def _read_options(spec: EventSpec, rows_max: int, code_pages: tuple[CodePage, ...]) -> ReadOptions:
+    """Describe the event to the reader process, which matches headings and cells against these texts."""
     hall = hall_of(spec)
     return ReadOptions(
         {ticket_type.key: list(ticket_type.title.values.values()) for ticket_type in spec.ticket_types},
@@ -160,8 +157,7 @@ def build_read_options(
             if question.kind is not QuestionKind.FILE
         ],
         rows_max,
-        charset,
-        unknown_columns,
+        code_pages,
         addons={
             ticket_type.key: list(ticket_type.addon_to)
             for ticket_type in spec.ticket_types
@@ -174,7 +170,6 @@ def build_read_options(
             for ticket_type in spec.ticket_types
         },
         starts=spec.planned_start[:10],  # YYYY-MM-DD
-        dates=dates,
         tickets_max=spec.tickets_per_registration,
         seats=list(hall.seats) if hall else [],  # the seats of the seating plan
         slots={
@@ -209,27 +204,43 @@ def _choice_texts(question: AskedQuestion) -> dict[str, list[str]]:
     return {key: list(text.values.values()) for key, text in question.known_choices.items()}
 
 
-async def inspect_spreadsheet(isolation: Isolation, raw: bytes, options: ReadOptions) -> FileOverview:
-    """The columns of a workbook or CSV file, read in a separate process. Raises `Problem`."""
-    with await run_isolated(isolation, inspect_import_file, raw, options) as output:
-        overview = msgspec.json.decode(output.read(), type=FileOverview)
-    if overview.faults:
-        raise invalid_body(*map(field_fault, overview.faults))
-    return overview
+class ListReader:
+    """Reads an event's workbooks and CSV files in a separate process. Its methods raise `Problem`."""
+
+    def __init__(self, settings: LiveSettings, isolation: Isolation, brandings: Brandings) -> None:
+        self._settings = settings
+        self._isolation = isolation
+        self._brandings = brandings
+
+    async def options(self, event: Event, code_page: CodePage | None) -> ReadOptions:
+        """Return the default options for the event. Without a `code_page`, the reader guesses."""
+        code_pages = await likely_code_pages(self._brandings, event.organizer, code_page)
+        return _read_options(event.spec, self._settings.current.import_max_rows, code_pages)
+
+    async def inspect(self, raw: bytes, event: Event, code_page: CodePage | None) -> FileOverview:
+        """Return the file's columns."""
+        options = await self.options(event, code_page)
+        with await run_isolated(self._isolation, inspect_import_file, raw, options) as output:
+            overview = msgspec.json.decode(output.read(), type=FileOverview)
+        if overview.faults:
+            raise invalid_body(*map(field_fault, overview.faults))
+        return overview
+
+    async def read(self, raw: bytes, options: ReadOptions) -> ImportList:
+        with await run_isolated(self._isolation, read_import_file, raw, options) as output:
+            header = msgspec.json.decode(output.readline(), type=ResultHeader)
+            if header.faults:
+                raise invalid_body(*map(field_fault, header.faults))
+            return ImportList([_import_row(line) for line in output], header.file)
 
 
-async def read_spreadsheet(isolation: Isolation, raw: bytes, options: ReadOptions) -> ImportList:
-    """Read a workbook or CSV file in a separate process. Raises `Problem`."""
-    with await run_isolated(isolation, read_import_file, raw, options) as output:
-        header = msgspec.json.decode(output.readline(), type=ResultHeader)
-        if header.faults:
-            raise invalid_body(*map(field_fault, header.faults))
-        return ImportList([_import_row(line) for line in output], header.file)
-
-
-async def read_plan_file(isolation: Isolation, raw: bytes, columns: dict[str, str]) -> FilePlan:
+async def read_plan_file(
+    isolation: Isolation, raw: bytes, columns: dict[str, str], code_pages: tuple[CodePage, ...]
+) -> FilePlan:
     """Read a seating plan in a separate process. Raises `Problem` if that exceeds a limit."""
-    options = ReadOptions(ticket_types={}, questions=[], rows_max=limits.HALL_CELLS_MAX, columns=columns)
+    options = ReadOptions(
+        ticket_types={}, questions=[], rows_max=limits.HALL_CELLS_MAX, code_pages=code_pages, columns=columns
+    )
     with await run_isolated(isolation, read_seating_plan, raw, options) as output:
         return msgspec.json.decode(output.read(), type=FilePlan)
 

@@ -28,10 +28,8 @@ from veltrix.features.bulk.job_reports import ItemResult, JobReports, ListedPers
 from veltrix.features.events.operations import load_own_event
 from veltrix.features.imports.file_reader import (
     ImportList,
-    build_read_options,
-    inspect_spreadsheet,
+    ListReader,
     place_fields,
-    read_spreadsheet,
 )
 from veltrix.features.imports.operations import IMPORT_MEDIA_TYPES, IMPORT_ROUTE, NDJSON
 from veltrix.features.imports.parsing.column_mapping import present_fields
@@ -47,7 +45,14 @@ from veltrix.foundation.jobs.files import StoredFile, TemporaryFiles, event_file
 from veltrix.foundation.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.foundation.jobs.steps import NextStep, Step
 from veltrix.foundation.records.store import RecordStore
-from veltrix.foundation.spreadsheets.file_overview import ChosenStatus, FileOverview, SeenColumn
+from veltrix.foundation.spreadsheets.code_pages import ENCODING, chosen_code_page
+from veltrix.foundation.spreadsheets.file_overview import (
+    ChosenStatus,
+    CodePage,
+    FileOverview,
+    SeenColumn,
+    TextEncoding,
+)
 from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.operations import ORGANIZER, BodySchema, Operation
 from veltrix.foundation.web.problems import TYPE_PREFIX, FieldFault, Problem, invalid_body
@@ -57,8 +62,8 @@ from veltrix.foundation.web.requests import (
     created_response,
     require_media_type,
 )
+from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.ports.isolation import Isolation
 from veltrix.ports.registration import Ports
 
 UPLOAD_PREFIX: Final = "upl_"
@@ -93,6 +98,7 @@ class UploadOut(msgspec.Struct):
     product: str
     arrangements: list[Arrangement]
     rows_without_email: int = 0
+    encoding: TextEncoding | UnsetType = UNSET
 
 
 class ImportBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -103,7 +109,7 @@ class ImportBody(msgspec.Struct, forbid_unknown_fields=True):
     it. `incomplete`: also register people who lack answers to required questions. `tickets`: the category of
     each ticket name; empty to leave its rows out. `arrangement`: for rows that do not say whether they are
     paid. `statuses`: what each value in the column of statuses means; empty to leave its rows out.
-    `missing_email`: also register people without an e-mail address.
+    `missing_email`: also register people without an e-mail address. `encoding` replaces the upload's.
     """
 
     columns: Annotated[
@@ -130,6 +136,7 @@ class ImportBody(msgspec.Struct, forbid_unknown_fields=True):
         | UnsetType
     ) = UNSET
     missing_email: bool | UnsetType = UNSET
+    encoding: CodePage | UnsetType = UNSET
 
 
 class ImportParams(ImportBody, kw_only=True):
@@ -151,6 +158,10 @@ class _StoredUpload(msgspec.Struct):
     file: StoredFile
     seen: FileOverview
 
+    @property
+    def code_page(self) -> CodePage | None:
+        return CodePage.named(self.seen.file.charset)
+
 
 _Context = JobContext[ImportParams, ImportProgress]
 _row_decoder = msgspec.json.Decoder(RowReport)
@@ -169,7 +180,7 @@ class ImportJobs:
         files: TemporaryFiles,
         reports: JobReports,
         requests: JobApiClient,
-        isolation: Isolation,
+        reader: ListReader,
         importer: Importer,
     ) -> None:
         self._ports = ports
@@ -179,7 +190,7 @@ class ImportJobs:
         self._files = files
         self._reports = reports
         self._api_client = requests
-        self._isolation = isolation
+        self._reader = reader
         self._importer = importer
         self._uploads = RecordStore(ports.documents, signer, ports.entropy, "upload", _StoredUpload)
         self.job_kind = JobKind("import", ImportParams, ImportProgress, self.step)
@@ -193,18 +204,18 @@ class ImportJobs:
         "A spreadsheet (.xlsx, .ods, .xls) or CSV. The response lists its columns, each with a suggested "
         "field. Nobody is registered before `importUpload`. The list is deleted after a day.",
         scope=Scope.WRITE,
+        query=(ENCODING,),
         body=tuple(BodySchema(None, media_type, "The list") for media_type in UPLOAD_MEDIA_TYPES),
         returns="The list's columns",
         problems=("unknown_event",),
     )
-    async def upload(self, request: HttpRequest, organizer: str) -> Created[UploadOut]:
+    async def upload(self, request: HttpRequest, organizer: str, query: Query) -> Created[UploadOut]:
         """Store a file and detect its columns."""
         media_type = require_media_type(request.headers.get(b"content-type"), UPLOAD_MEDIA_TYPES)
         event = (await load_own_event(self._event_cache, request)).event
         raw = await request.body(self._settings.current.import_max_bytes, limits.UPLOAD_TIMEOUT_S)
-        read_options = build_read_options(event.spec, self._settings.current.import_max_rows)
         overview = await cancel_on_disconnect(
-            request, inspect_spreadsheet(self._isolation, raw, read_options)
+            request, self._reader.inspect(raw, event, chosen_code_page(query))
         )
 
         async def content() -> AsyncIterator[bytes]:
@@ -228,12 +239,14 @@ class ImportJobs:
         "Read the columns of an uploaded list",
         ORGANIZER,
         scope=Scope.WRITE,
+        query=(ENCODING,),
         returns="The list's columns",
         problems=("unknown_event", "unknown_file"),
     )
-    async def read(self, upload_id: str, event: Event) -> UploadOut:
+    async def read(self, upload_id: str, event: Event, query: Query) -> UploadOut:
         upload = await self._load_upload(event.organizer, event.id, upload_id)
-        return self._upload_out(upload_id, upload.seen, event)
+        overview = await self._overview(upload, event, chosen_code_page(query))
+        return self._upload_out(upload_id, overview, event)
 
     @Operation(
         "POST",
@@ -253,11 +266,14 @@ class ImportJobs:
     ) -> Created[JobOut]:
         """Start a job that does a dry run and then waits until the organizer begins it."""
         upload = await self._load_upload(event.organizer, event.id, upload_id)
-        if faults := list(_mapping_faults(body, event, upload.seen)):
+        if body.encoding is upload.code_page:
+            body.encoding = UNSET  # an older process can then run the job too
+        overview = await self._overview(upload, event, body.encoding or None)
+        if faults := list(_mapping_faults(body, event, overview)):
             raise invalid_body(*faults)
         params = ImportParams(**msgspec.structs.asdict(body), upload=upload_id)
         started = await self._jobs.start(
-            key, self.job_kind, params, event=event.id, total=upload.seen.rows,
+            key, self.job_kind, params, event=event.id, total=overview.rows,
             dedup_key=request.recorded_key, language=request.language,
         )  # fmt: skip
         job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
@@ -360,16 +376,25 @@ class ImportJobs:
         """Parse the uploaded file with the job's column mapping. Raises `Problem`."""
         params = context.params
         upload = await self._load_upload(context.organizer, context.event, params.upload)
-        raw = b"".join([part async for part in self._files.read(context.organizer, upload.file)])
+        raw = await self._content(context.organizer, upload)
         cached_event = await self._event_cache.latest(context.event)
-        read_options = build_read_options(cached_event.event.spec, self._settings.current.import_max_rows)
+        read_options = await self._reader.options(cached_event.event, params.encoding or upload.code_page)
         read_options.columns = params.columns
         read_options.ticket_type = params.ticket_type
         read_options.dates = params.dates or ""
         read_options.tickets = params.tickets or {}
         read_options.reregister_cancelled = params.again
         read_options.arrangement, read_options.statuses = params.arrangement or None, params.statuses or {}
-        return await read_spreadsheet(self._isolation, raw, read_options)
+        return await self._reader.read(raw, read_options)
+
+    async def _overview(self, upload: _StoredUpload, event: Event, chosen: CodePage | None) -> FileOverview:
+        """Return the stored overview, or read the file again if another code page was chosen."""
+        if chosen in (None, upload.code_page):
+            return upload.seen
+        return await self._reader.inspect(await self._content(event.organizer, upload), event, chosen)
+
+    async def _content(self, organizer: str, upload: _StoredUpload) -> bytes:
+        return b"".join([part async for part in self._files.read(organizer, upload.file)])
 
     async def _load_upload(self, organizer: str, event: str, upload_id: str) -> _StoredUpload:
         """Load an upload of the event. Raises `Problem` unknown_file if there is none."""
@@ -393,6 +418,7 @@ class ImportJobs:
             overview.file.product,
             list(Arrangement) if may_arrange else [],
             overview.rows_without_email,
+            overview.file.encoding or UNSET,
         )
 
 

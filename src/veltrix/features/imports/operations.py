@@ -15,10 +15,9 @@ from veltrix.domain.orders.registration import Arrangement
 from veltrix.features.events.operations import load_own_event
 from veltrix.features.imports.file_reader import (
     ImportList,
-    build_read_options,
+    ListReader,
     is_ndjson,
     read_ndjson,
-    read_spreadsheet,
 )
 from veltrix.features.imports.parsing.reader_protocol import Guess
 from veltrix.features.imports.report import RowReport
@@ -27,6 +26,8 @@ from veltrix.formats.formatting.date_parsing import DayMonth
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.commands.submitter import CommandSubmitter
+from veltrix.foundation.spreadsheets.code_pages import ENCODING, chosen_code_page
+from veltrix.foundation.spreadsheets.file_overview import CodePage
 from veltrix.foundation.spreadsheets.xlsx_export import XLSX
 from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.meters import Meters
@@ -35,7 +36,6 @@ from veltrix.foundation.web.problems import Problem, invalid_query
 from veltrix.foundation.web.requests import HttpRequest, StreamingResponse, require_media_type
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import Scope
-from veltrix.ports.isolation import Isolation
 
 IMPORT_ROUTE: Final = "POST /v1/events/{event}/imports"
 NDJSON: Final = "application/x-ndjson"
@@ -75,14 +75,14 @@ class ImportOperations:
         submitter: CommandSubmitter,
         meters: Meters,
         importer: Importer,
-        isolation: Isolation,
+        reader: ListReader,
     ) -> None:
         self._settings = settings
         self._event_cache = event_cache
         self._submitter = submitter
         self._meters = meters
         self._importer = importer
-        self._isolation = isolation
+        self._reader = reader
         # The number of imports that are running in this process, by organizer.
         self._running: Counter[str] = Counter()
 
@@ -150,6 +150,7 @@ class ImportOperations:
                 " of form tools, and skips unknown statuses. `none` uses them only in recognized exports.",
                 {"type": "string", "enum": list(Guess), "default": Guess.HEADINGS},
             ),
+            ENCODING,
         ),
         body=tuple(
             BodySchema(None, media_type, "The rows", example=_EXAMPLES.get(media_type))
@@ -160,6 +161,7 @@ class ImportOperations:
     async def run(self, request: HttpRequest, query: Query) -> StreamingResponse:
         settings = self._settings.current
         options = _parse_options(query)
+        code_page = chosen_code_page(query) or _declared_code_page(request)
         request.is_dry_run = options.dry_run
         media_type = require_media_type(
             request.headers.get(b"content-type"), (*IMPORT_MEDIA_TYPES, _NDJSON_ALIAS)
@@ -183,7 +185,7 @@ class ImportOperations:
 
         try:
             raw = await request.body(settings.import_max_bytes, limits.UPLOAD_TIMEOUT_S)
-            import_list = await self._parse_file(request, raw, media_type, cached_event, options)
+            import_list = await self._parse_file(request, raw, media_type, cached_event, options, code_page)
         except BaseException:
             release_slot()
             raise
@@ -198,27 +200,27 @@ class ImportOperations:
         media_type: str,
         cached_event: CachedEvent,
         options: ImportOptions,
+        code_page: CodePage | None,
     ) -> ImportList:
-        rows_max = self._settings.current.import_max_rows
         if is_ndjson(raw, labelled=media_type in (NDJSON, _NDJSON_ALIAS)):
-            import_list = read_ndjson(raw, rows_max)
+            import_list = read_ndjson(raw, self._settings.current.import_max_rows)
             # Apply the payment arrangement, such as "paid elsewhere". For spreadsheets, the reader does this.
             for row in import_list.rows:
                 row.arrangement = options.arrangement
             return import_list
-        read_options = build_read_options(
-            cached_event.event.spec, rows_max, _charset(request), options.unknown_columns, options.date_order
-        )
+        read_options = await self._reader.options(cached_event.event, code_page)
+        read_options.unknown_columns = options.unknown_columns
+        read_options.dates = options.date_order
         read_options.reregister_cancelled = options.reregister_cancelled
         read_options.arrangement = options.arrangement
         read_options.guess = options.guess
         read_options.allow_missing_email = options.allow_missing_email
-        return await cancel_on_disconnect(request, read_spreadsheet(self._isolation, raw, read_options))
+        return await cancel_on_disconnect(request, self._reader.read(raw, read_options))
 
 
 def _parse_options(query: Query) -> ImportOptions:
     for name, value in query.items():
-        if value not in _QUERY_VALUES[name]:
+        if name in _QUERY_VALUES and value not in _QUERY_VALUES[name]:
             raise invalid_query(name, "wrong_value", expected=", ".join(_QUERY_VALUES[name]))
     return ImportOptions(
         dry_run=query.get("dry_run") == "true",
@@ -233,8 +235,8 @@ def _parse_options(query: Query) -> ImportOptions:
     )
 
 
-def _charset(request: HttpRequest) -> str:
-    """The encoding in the Content-Type, if any."""
+def _declared_code_page(request: HttpRequest) -> CodePage | None:
+    """The code page in the Content-Type, if any."""
     header = Message()
     header["content-type"] = request.headers.get(b"content-type", b"").decode("latin-1")
-    return header.get_content_charset("")
+    return CodePage.named(header.get_content_charset(""))

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from typing import Final
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.seats.hall import DEFAULT_POOL, HallError, parse_sections
@@ -19,16 +20,19 @@ from veltrix.features.imports.file_reader import read_plan_file
 from veltrix.features.imports.parsing.seat_lists import FileRow
 from veltrix.features.imports.parsing.seat_order import FileSeat
 from veltrix.features.imports.parsing.seat_words import SEAT_FIELDS, WHEELCHAIR
+from veltrix.features.imports.parsing.seating_plans import FilePlan
 from veltrix.formats.formatting.name_matching import fold_with_umlauts
 from veltrix.formats.formatting.transliteration import transliterate
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.spreadsheets.cells import column_letters
-from veltrix.foundation.spreadsheets.file_overview import SeenColumn
+from veltrix.foundation.spreadsheets.code_pages import ENCODING, chosen_code_page, likely_code_pages
+from veltrix.foundation.spreadsheets.file_overview import SeenColumn, TextEncoding
 from veltrix.foundation.web.operations import ORGANIZER, BodySchema, Idempotency, Operation, QueryParam
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_query
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import Scope
+from veltrix.ports.branding import Brandings
 from veltrix.ports.isolation import Isolation
 
 _COLUMNS: Final = QueryParam(
@@ -46,20 +50,23 @@ class SeatingPlanOut(msgspec.Struct):
     columns: list[SeenColumn]
     unused_cells: dict[str, str]
     unused_sheets: list[str]
+    encoding: TextEncoding | UnsetType = UNSET
 
 
 class UnreadablePlan(Problem):
-    """Raised if a file cannot be read as a seating plan. Mapping its `columns` differently may help."""
+    """Raised if a file cannot be read as a seating plan. Other `columns` or another `encoding` may help."""
 
-    def __init__(self, columns: list[SeenColumn], *faults: FieldFault) -> None:
+    def __init__(self, plan: FilePlan, *faults: FieldFault) -> None:
         super().__init__("invalid_body", errors=faults or [FieldFault("", "no_seating_plan")])
-        self.columns = columns
+        self.columns = plan.columns
+        self.encoding = plan.encoding
 
 
 class SeatingPlanOperations:
-    def __init__(self, settings: LiveSettings, isolation: Isolation) -> None:
+    def __init__(self, settings: LiveSettings, isolation: Isolation, brandings: Brandings) -> None:
         self._settings = settings
         self._isolation = isolation
+        self._brandings = brandings
 
     @Operation(
         "POST",
@@ -71,30 +78,31 @@ class SeatingPlanOperations:
         " the result as an event's `hall`. Each category of the file becomes a pool.",
         scope=Scope.WRITE,
         idempotency=Idempotency.READ_ONLY,
-        query=(_COLUMNS,),
+        query=(_COLUMNS, ENCODING),
         body=(
             BodySchema(None, "text/csv", "The plan", example="Row,Seat\nA,1\nA,2\n"),
             BodySchema(None, "application/octet-stream", "The plan, in any of the formats"),
         ),
         returns="The plan as text",
     )
-    async def read(self, request: HttpRequest, query: Query) -> SeatingPlanOut:
+    async def read(self, request: HttpRequest, organizer: str, query: Query) -> SeatingPlanOut:
         fields = query.get("columns", "").split(",")
         field_by_column = {column_letters(index): field for index, field in enumerate(fields) if field}
         if not set(field_by_column.values()).issubset(SEAT_FIELDS):
             raise invalid_query("columns", "wrong_value", expected=", ".join(SEAT_FIELDS))
+        code_pages = await likely_code_pages(self._brandings, organizer, chosen_code_page(query))
         raw = await request.body(self._settings.current.import_max_bytes, limits.UPLOAD_TIMEOUT_S)
-        plan = await read_plan_file(self._isolation, raw, field_by_column)
+        plan = await read_plan_file(self._isolation, raw, field_by_column, code_pages)
         if not (rows := plan.rows):
-            raise UnreadablePlan(
-                plan.columns, *(FieldFault("", fault.code, fault.params) for fault in plan.faults)
-            )
+            raise UnreadablePlan(plan, *(FieldFault("", fault.code, fault.params) for fault in plan.faults))
         try:
             hall = write_hall(parse_sections(_lines(rows)))
         except HallError as error:
             # The generated text has two lines per row, numbered from 1.
-            raise UnreadablePlan(plan.columns, _fault(error, rows[(error.line - 1) // 2])) from None
-        return SeatingPlanOut(hall, plan.columns, plan.unused_cells, plan.unused_sheets)
+            raise UnreadablePlan(plan, _fault(error, rows[(error.line - 1) // 2])) from None
+        return SeatingPlanOut(
+            hall, plan.columns, plan.unused_cells, plan.unused_sheets, plan.encoding or UNSET
+        )
 
 
 def _fault(error: HallError, row: FileRow) -> FieldFault:

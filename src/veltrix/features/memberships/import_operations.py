@@ -31,10 +31,12 @@ from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.jobs.files import ANY_EVENT, StoredFile, TemporaryFiles
 from veltrix.foundation.records.batches import small_batches
 from veltrix.foundation.records.store import RecordStore
+from veltrix.foundation.spreadsheets.code_pages import likely_code_pages
 from veltrix.foundation.web.operations import MEMBERSHIPS, BodySchema, Idempotency, Operation
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpRequest, require_media_type
 from veltrix.ports.access import Scope
+from veltrix.ports.branding import Brandings
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.registration import Ports
 
@@ -50,12 +52,14 @@ class MembershipImportOperations:
         editor: ListEditor,
         files: TemporaryFiles,
         isolation: Isolation,
+        brandings: Brandings,
     ) -> None:
         self._clock = ports.clock
         self._settings = settings
         self._editor = editor
         self._files = files
         self._isolation = isolation
+        self._brandings = brandings
         self._uploads = RecordStore(ports.documents, signer, ports.entropy, "membership-upload", StoredFile)
 
     @Operation(
@@ -78,7 +82,7 @@ class MembershipImportOperations:
         media_type = require_media_type(request.headers.get(b"content-type"), UPLOAD_MEDIA_TYPES)
         await self._editor.load(organizer, membership_list_id)
         raw = await request.body(self._settings.current.import_max_bytes, limits.UPLOAD_TIMEOUT_S)
-        sheet = await self._parse(raw, MembershipImportIn())
+        sheet = await self._parse(organizer, raw, MembershipImportIn())
 
         async def content() -> AsyncIterator[bytes]:
             yield raw
@@ -88,7 +92,7 @@ class MembershipImportOperations:
             file = await self._files.write(organizer, ANY_EVENT, "memberships", media_type, content())
             now_ms = self._clock.now_ms()
             await self._uploads.put(organizer, upload_id, None, file, now_ms, expires_ms=file.expires_ms)
-        return MembershipUploadOut(upload_id, len(sheet.rows))
+        return MembershipUploadOut(upload_id, len(sheet.rows), sheet.encoding or msgspec.UNSET)
 
     @Operation(
         "POST",
@@ -151,13 +155,14 @@ class MembershipImportOperations:
         if record is None:
             raise Problem("unknown_file")
         raw = b"".join([part async for part in self._files.read(organizer, record.value)])
-        return await self._parse(raw, body)
+        return await self._parse(organizer, raw, body)
 
-    async def _parse(self, raw: bytes, body: MembershipImportIn) -> Sheet:
+    async def _parse(self, organizer: str, raw: bytes, body: MembershipImportIn) -> Sheet:
         options = ReadOptions(
             ticket_types={},
             questions=[],
             rows_max=limits.MEMBERSHIPS_PER_LIST_MAX,
+            code_pages=await likely_code_pages(self._brandings, organizer, body.encoding),
             columns=dict(body.columns),
             dates=body.dates or "",
         )

@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from datetime import date
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from veltrix.features.memberships.schemas import (
@@ -52,7 +53,7 @@ class ImportPlan:
         self._today = today
         self._id_of_row = id_of_row
         self._has_last_days = sheet.has("last_day")
-        self.report = MembershipImportOut(len(sheet.rows), sheet.columns)
+        self.report = MembershipImportOut(len(sheet.rows), sheet.columns, encoding=sheet.encoding or UNSET)
         self.changed: dict[str, Household] = {}
         self.rows: defaultdict[str, list[SheetRow]] = defaultdict(list)
         """The usable rows by address."""

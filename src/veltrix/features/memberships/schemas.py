@@ -13,7 +13,7 @@ from veltrix.domain import limits
 from veltrix.features.memberships.store import Membership
 from veltrix.formats.formatting.date_parsing import DayMonth
 from veltrix.foundation.schemas.registration_responses import format_timestamp
-from veltrix.foundation.spreadsheets.file_overview import SeenColumn
+from veltrix.foundation.spreadsheets.file_overview import CodePage, SeenColumn, TextEncoding
 
 ColumnField = Literal["email", "name", "first", "last", "last_day", "status"]
 _Email = Annotated[str, Meta(max_length=limits.EMAIL_MAX_CHARS)]
@@ -98,6 +98,7 @@ class MembershipUploadOut(msgspec.Struct):
 
     id: str
     rows: int
+    encoding: TextEncoding | UnsetType = UNSET
 
 
 class MembershipImportIn(msgspec.Struct, forbid_unknown_fields=True):
@@ -107,6 +108,7 @@ class MembershipImportIn(msgspec.Struct, forbid_unknown_fields=True):
     `dates`: whether day or month comes first in dates such as 3/10/2031, if the file does not show it.
     `last_day` applies to rows without one.
     `end_missing`: end the current memberships that the file lacks.
+    `encoding`: of a text file that is not Unicode; by default, a guess that fits your region.
     """
 
     columns: Annotated[
@@ -116,6 +118,7 @@ class MembershipImportIn(msgspec.Struct, forbid_unknown_fields=True):
     dates: DayMonth | None = None
     last_day: date | None = None
     end_missing: bool = False
+    encoding: CodePage | None = None
 
 
 class RowFault(StrEnum):
@@ -171,3 +174,4 @@ class MembershipImportOut(msgspec.Struct):
     unchanged: int = 0
     expired: int = 0
     ambiguous_dates: bool = False
+    encoding: TextEncoding | UnsetType = UNSET

@@ -36,7 +36,13 @@ from veltrix.formats.formatting.date_parsing import AmbiguousDate, DateColumn, p
 from veltrix.formats.formatting.email_addresses import canonical_email
 from veltrix.formats.formatting.sanitizing import sanitize_line
 from veltrix.foundation.spreadsheets.cells import cell_at, column_index, filled_cells
-from veltrix.foundation.spreadsheets.file_overview import FileReport, ReaderFault, SeenColumn, UnreadableFile
+from veltrix.foundation.spreadsheets.file_overview import (
+    FileReport,
+    ReaderFault,
+    SeenColumn,
+    TextEncoding,
+    UnreadableFile,
+)
 
 _CONTACT_FIELDS: Final = ("email", "name", "first", "last")
 _YEAR: Final = re.compile(r"20\d\d")
@@ -62,6 +68,7 @@ class Sheet(msgspec.Struct):
     columns: list[SeenColumn] = []
     rows: list[SheetRow] = []
     faults: list[ReaderFault] = []
+    encoding: TextEncoding | None = None
 
     def has(self, field: ColumnField) -> bool:
         return any(column.field == field for column in self.columns)
@@ -102,6 +109,7 @@ def read_sheet(raw: bytes, options: ReadOptions) -> Sheet:
     return Sheet(
         [column for column in columns if column.heading or column.samples or column.field],
         [reader.read(number, row) for number, row in body.items()],
+        encoding=report.encoding,
     )
 
 

@@ -15,6 +15,8 @@ from tests.support.imports import sheets
 from tests.support.imports.files import import_file, registered_people
 from tests.support.imports.sheets import ODS, XLSX, delimited, ods, xlsx
 from tests.support.platform import running_platform
+from veltrix.foundation.spreadsheets.code_pages import WESTERN_CODE_PAGES
+from veltrix.foundation.spreadsheets.decoding import decode
 
 pytestmark = pytest.mark.extended
 
@@ -42,7 +44,7 @@ FILES = {
     "excel, wrong charset": (delimited(PEOPLE, ";").encode("cp1252"), "text/csv; charset=utf-8"),
     "excel, unicode text": (delimited(PEOPLE, "\t").encode("utf-16"), "text/csv"),
     "utf-16 without a mark": (delimited(PEOPLE, "\t").encode("utf-16-be"), "text/csv"),
-    "excel, old mac": (delimited(PEOPLE, ";", "\r").encode("mac_roman"), "text/csv"),
+    "excel, old mac": (delimited(PEOPLE, ";", "\r").encode("mac_roman"), "text/csv; charset=macintosh"),
     "named separator": (b"sep=|\r\n" + delimited(PEOPLE, "|").encode(), "text/csv"),
     "all quoted": (delimited(PEOPLE, quoting=csv.QUOTE_ALL).encode(), "application/octet-stream"),
     "spaces around quotes": (
@@ -80,28 +82,57 @@ async def test_duplicates_are_detected_across_file_formats():
         assert len(await registered_people(platform, event)) == 2
 
 
+def guest_list(names):
+    rows = ([name, f"p{number}@example.org", "std"] for number, name in enumerate(names))
+    return delimited([["Name", "Email", "Ticket"], *rows], ";")
+
+
 @pytest.mark.parametrize(
-    ("charset", "names"),
+    ("branding", "charset", "name"),
     [
-        ("cp1252", ["Jürgen Müller", "Søren Ærø", "François"]),
-        ("cp1250", ["Łukasz Żółć", "Jiří Dvořák", "Agnieszka Wiśniewska"]),
-        ("cp1251", ["Иван Петров"]),
-        ("cp1253", ["Γιώργος Παπαδόπουλος"]),
-        ("cp1254", ["Gökhan Şahin", "Işıl Yıldız"]),
-        ("mac_roman", ["Jürgen Müller", "Zoé"]),
-        ("cp850", ["Jürgen Müller", "Zoé"]),
+        ({}, "cp1252", "Søren Ærø"),
+        ({}, "cp1251", "Іван Петренко"),
+        ({"region": "BR"}, "cp1252", "João Conceição"),
+        ({"region": "PL"}, "cp1250", "Łukasz Żółć"),
+        ({"languages": ["en", "pl"]}, "cp1250", "Agnieszka Wiśniewska"),
+        ({"languages": ["ar", "de"]}, "cp1252", "Jörg Weiß"),
+        ({"region": "CZ"}, "cp1250", "Jiří Dvořák"),
+        ({"region": "GR"}, "cp1253", "Γιώργος Παπαδόπουλος"),
+        ({"region": "TR"}, "cp1254", "Işıl Yıldız"),
+        ({"region": "EG"}, "cp1256", "محمد علي"),
+        ({"region": "JP"}, "cp932", "髙橋 さくら"),
     ],
 )
-async def test_code_page_is_detected_from_the_names_and_reported(charset, names):
+async def test_one_name_among_plain_ones_is_read_in_the_code_page_of_the_organization(
+    branding, charset, name
+):
+    async with running_platform() as platform:
+        assert (await platform.organizer.put("/v1/branding", json=branding)).is_success
+        event = await platform.open_event(**LARGE_EVENT)
+        content = guest_list([*["Ann Lee"] * 30, name]).encode(charset)
+        _, last_line = await import_file(platform, event, content)
+        assert last_line["file"]["charset"] == charset
+        assert last_line["file"]["encoding"]["samples"] == [name]
+        assert name in [name for name, _, _ in await registered_people(platform, event)]
+
+
+@pytest.mark.parametrize("encoding", ["macintosh", "cp850"])
+async def test_wrong_guess_lists_the_right_encoding_which_can_be_chosen(encoding):
     async with running_platform() as platform:
         event = await platform.open_event(**LARGE_EVENT)
-        table = [
-            ["Name", "Email", "Ticket"],
-            *([name, f"p{n}@example.org", "std"] for n, name in enumerate(names)),
-        ]
-        _, last_line = await import_file(platform, event, delimited(table, ";").encode(charset))
-        assert last_line["file"]["charset"] == charset
-        assert [name for name, _, _ in await registered_people(platform, event)] == names
+        content = guest_list(["Jürgen Müller"]).encode(encoding)
+        _, last_line = await import_file(platform, event, content, query="?dry_run=true")
+        assert last_line["file"]["encoding"]["alternatives"][encoding] == ["Jürgen Müller"]
+        _, refusal = await import_file(platform, event, content, query="?encoding=rot13")
+        assert "windows-1250" in str(refusal)
+        _, last_line = await import_file(platform, event, content, query=f"?encoding={encoding}")
+        assert last_line["file"]["encoding"]["name"] == encoding
+        assert [name for name, _, _ in await registered_people(platform, event)] == ["Jürgen Müller"]
+
+
+@pytest.mark.parametrize("text", ["°,№,Row\r\n?20,xQzT", "1,€,?20,Ü,ÁÉÍ\r\n€,李\r\nØ,·,Ž,·", "a;b", ""])
+def test_valid_utf_8_is_never_taken_for_a_code_page(text):
+    assert decode(text.encode(), WESTERN_CODE_PAGES) == (text, "utf-8", None)
 
 
 @pytest.mark.parametrize(

@@ -32,7 +32,8 @@ from veltrix.features.imports.parsing.registration_rows import ENDED_STATUSES, R
 from veltrix.features.imports.parsing.ticket_names import TicketNames, ticket_name
 from veltrix.formats.formatting.date_parsing import DayMonth, is_ambiguous
 from veltrix.foundation.spreadsheets.cells import cell_at, column_letters
-from veltrix.foundation.spreadsheets.csv_reader import decode, read_delimited
+from veltrix.foundation.spreadsheets.csv_reader import read_delimited
+from veltrix.foundation.spreadsheets.decoding import decode
 from veltrix.foundation.spreadsheets.file_overview import (
     ChosenStatus,
     FileOverview,
@@ -210,7 +211,7 @@ def read_rows(
         report.format, report.sheet, report.other_sheets, rows = read_workbook(raw, options.rows_max, score)
         return rows, 0
     report.format = "csv"
-    text, report.charset = decode(raw, options.charset)
+    text, report.charset, report.encoding = decode(raw, options.code_pages)
     if text.lstrip()[:1] == "<" or text.startswith(("%PDF", "{\\rtf")):
         raise UnreadableFile(ReaderFault("", "no_list"))
     rows, report.separator, skipped_lines = read_delimited(text, options.rows_max, score)

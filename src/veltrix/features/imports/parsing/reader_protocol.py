@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 
 from veltrix.domain.orders.registration import Arrangement
-from veltrix.foundation.spreadsheets.file_overview import ChosenStatus, FileReport, ReaderFault
+from veltrix.foundation.spreadsheets.file_overview import ChosenStatus, CodePage, FileReport, ReaderFault
 
 PLACE_FIELDS: Final = frozenset({"section", "row", "spot", "slot", "addon_to", "price_minor"})
 """The fields for a ticket's seat, time slot and chosen price, and for an add-on's ticket."""
@@ -46,8 +46,8 @@ class ReadOptions(msgspec.Struct):
     """The titles of each ticket type, by key."""
     questions: list[ImportQuestion]
     rows_max: int
-    charset: str = ""
-    """The declared encoding."""
+    code_pages: tuple[CodePage, ...] = (CodePage.WESTERN,)
+    """The encodings that the file may have beside Unicode."""
     unknown_columns: str = ""
     """`refuse`, `ignore`, or empty to refuse unknown columns only in the API's own CSV format."""
     columns: dict[str, str] = {}

@@ -18,9 +18,15 @@ from veltrix.features.imports.parsing.reader_protocol import ReadOptions
 from veltrix.features.imports.parsing.seat_lists import FileRow, SeatSheet, heading_score
 from veltrix.features.imports.parsing.seat_order import FileSeat, sort_around_table, sort_left_to_right
 from veltrix.features.imports.parsing.seat_words import row_name, split_label, table_name
-from veltrix.foundation.spreadsheets.csv_reader import decode
-from veltrix.foundation.spreadsheets.file_overview import FileReport, ReaderFault, SeenColumn, UnreadableFile
-from veltrix.foundation.spreadsheets.workbook_reader import is_workbook
+from veltrix.foundation.spreadsheets.decoding import decode
+from veltrix.foundation.spreadsheets.file_overview import (
+    FileReport,
+    ReaderFault,
+    SeenColumn,
+    TextEncoding,
+    UnreadableFile,
+)
+from veltrix.foundation.spreadsheets.workbook_reader import is_workbook, unzip_csv
 
 _LISTED_UNUSED_CELLS_MAX: Final = 500
 
@@ -33,6 +39,7 @@ class FilePlan(msgspec.Struct):
     columns: list[SeenColumn] = []
     unused_cells: dict[str, str] = {}
     unused_sheets: list[str] = []
+    encoding: TextEncoding | None = None
 
 
 class _Point(msgspec.Struct, frozen=True):
@@ -67,10 +74,13 @@ class _PretixPlan(msgspec.Struct):
 def read_seating_plan(source: BinaryIO, output: BinaryIO, folder: str) -> None:
     """Read a `ReadOptions` and the file after it; write a `FilePlan`."""
     options = msgspec.json.decode(source.readline(), type=ReadOptions)
-    raw = source.read()
     plan = FilePlan()
     try:
-        if not is_workbook(raw) and (text := decode(raw, "")[0]).lstrip().startswith("{"):
+        raw = unzip_csv(source.read())
+        text = ""
+        if not is_workbook(raw):
+            text, _, plan.encoding = decode(raw, options.code_pages)
+        if text.lstrip().startswith("{"):
             with suppress(msgspec.DecodeError, RecursionError):
                 pretix = msgspec.json.decode(text, type=_PretixPlan)
                 plan.rows = _pretix_rows((pretix.layout or pretix).zones)

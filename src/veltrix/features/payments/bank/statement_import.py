@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import AsyncIterator
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 
@@ -20,6 +20,7 @@ from veltrix.features.payments.bank.statement_history import SeenPaymentStore
 from veltrix.features.payments.bank.statement_matching import Balance
 from veltrix.features.payments.bank.statement_plan import Action, Plan, plans_with_action, run_concurrently
 from veltrix.features.payments.bank.statement_planner import (
+    FindStoredKeys,
     StatementPlan,
     StatementPlanner,
     unpaid_reservations,
@@ -42,6 +43,8 @@ from veltrix.features.payments.bank.statement_times import StatementTimeStore
 from veltrix.features.payments.bank.statements.reader import (
     ParsedStatement,
     StatementParseParams,
+    StoredKeys,
+    find_stored_keys,
     read_bank_file,
     read_bank_file_columns,
 )
@@ -55,16 +58,18 @@ from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.records.locks import Locks
 from veltrix.foundation.records.restores import ALL_EVENTS, RestoreStore
 from veltrix.foundation.schemas.registration_responses import balance_out
-from veltrix.foundation.spreadsheets.file_overview import FileOverview
+from veltrix.foundation.spreadsheets.code_pages import likely_code_pages
+from veltrix.foundation.spreadsheets.file_overview import CodePage, FileOverview
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.observability.logging import get_logger
+from veltrix.ports.branding import Brandings
 from veltrix.ports.isolation import Isolation, Limit, Limits, Task, TaskFailed
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 
 _log = get_logger("registration")
-_Parsed = TypeVar("_Parsed", ParsedStatement, FileOverview)
+_Parsed = TypeVar("_Parsed", ParsedStatement, FileOverview, StoredKeys)
 
 _REFUSALS: Final = frozenset(refusal.value for refusal in Refusal)
 _PARSER_LIMITS: Final = Limits(
@@ -75,29 +80,56 @@ _PARSER_LIMITS: Final = Limits(
 )
 
 
+class Statement(NamedTuple):
+    """A parsed statement, and the way to recognize payments that were imported in another encoding."""
+
+    parsed: ParsedStatement
+    find_stored_keys: FindStoredKeys
+
+
 class StatementReader:
     """Parses files in a separate process. Its methods raise `Problem` invalid_body."""
 
-    def __init__(self, settings: LiveSettings, isolation: Isolation) -> None:
+    def __init__(self, settings: LiveSettings, isolation: Isolation, brandings: Brandings) -> None:
         self._settings = settings
         self._isolation = isolation
+        self._brandings = brandings
 
     async def read(
-        self, raw: bytes, scope: StatementScope, columns: dict[str, str] | None = None, decimal: str = ""
-    ) -> ParsedStatement:
+        self,
+        raw: bytes,
+        scope: StatementScope,
+        code_page: CodePage | None,
+        columns: dict[str, str] | None = None,
+        decimal: str = "",
+    ) -> Statement:
         """Parse a statement. `columns` and `decimal` override the detection; see `StatementParseParams`."""
         params = StatementParseParams(
             self._settings.current.import_max_rows,
+            await likely_code_pages(self._brandings, scope.organizer, code_page),
             events={event: terms.currency for event, terms in scope.events.items()},
             currency=scope.currency,
             columns=columns or {},
             decimal=decimal,
             own_ibans=frozenset(terms.iban for terms in scope.events.values()) - {""},
         )
-        return await self._run_isolated(read_bank_file, raw, params, ParsedStatement)
+        parsed = await self._run_isolated(read_bank_file, raw, params, ParsedStatement)
 
-    async def read_columns(self, raw: bytes, scope: StatementScope) -> FileOverview:
-        params = StatementParseParams(self._settings.current.import_max_rows, currency=scope.currency)
+        async def find(stored_keys: frozenset[str]) -> dict[str, str]:
+            if parsed.encoding is None:
+                return {}
+            search = msgspec.structs.replace(params, stored_keys=stored_keys)
+            return (await self._run_isolated(find_stored_keys, raw, search, StoredKeys)).keys
+
+        return Statement(parsed, find)
+
+    async def read_columns(
+        self, raw: bytes, scope: StatementScope, code_page: CodePage | None
+    ) -> FileOverview:
+        code_pages = await likely_code_pages(self._brandings, scope.organizer, code_page)
+        params = StatementParseParams(
+            self._settings.current.import_max_rows, code_pages, currency=scope.currency
+        )
         return await self._run_isolated(read_bank_file_columns, raw, params, FileOverview)
 
     async def _run_isolated(
@@ -148,14 +180,15 @@ class StatementImporter:
         self._import_times = times
 
     async def run(
-        self, request: HttpRequest, scope: StatementScope, statement: ParsedStatement, *, dry_run: bool
+        self, request: HttpRequest, scope: StatementScope, statement: Statement, *, dry_run: bool
     ) -> BankReport:
         """Import a parsed statement, and return the report. Raises `Problem`.
 
         An organizer's imports run one at a time, because each must see the results of the previous one.
         """
+        parsed = statement.parsed
         async with self._locks.hold(scope.organizer, PAYMENTS_LOCK) as lock:
-            statement_plan = await self._planner.plan(scope, statement.payments)
+            statement_plan = await self._planner.plan(scope, parsed.payments, statement.find_stored_keys)
             events_by_id = await named_events(self._queries, scope, statement_plan.plans)
             reports = {
                 plan.payment.key: report_payment(plan, events_by_id, request.language, dry_run=dry_run)
@@ -163,7 +196,7 @@ class StatementImporter:
             }
             # The statement also shows who has not paid by their deadline. Their holds are released.
             overdue = unpaid_reservations(
-                self._queries, scope, statement_plan.plans, statement.ignored, self._clock.now_ms()
+                self._queries, scope, statement_plan.plans, parsed.ignored, self._clock.now_ms()
             )
             unpaid = [registration async for registration in overdue]
             if lock.lost:
@@ -177,8 +210,9 @@ class StatementImporter:
                 # Record the import, which completes the task of uploading statements again after a restore.
                 await self._restores.note_statement(scope.organizer, events, self._clock.now_ms())
                 await self._import_times.note(scope.organizer, events, self._clock.now_ms())
-        report = build_report(scope, list(reports.values()), statement.ignored, dry_run=dry_run)
+        report = build_report(scope, list(reports.values()), parsed.ignored, dry_run=dry_run)
         report.summary.released = len(unpaid) or msgspec.UNSET
+        report.encoding = parsed.encoding or msgspec.UNSET
         return report
 
     async def _apply(

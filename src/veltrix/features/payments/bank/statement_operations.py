@@ -13,7 +13,7 @@ from collections.abc import AsyncIterator, Iterator
 from typing import Annotated, Final, Literal
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
@@ -32,7 +32,8 @@ from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.jobs.files import ANY_EVENT, StoredFile, TemporaryFiles, event_files_subject
 from veltrix.foundation.records.store import RecordStore
-from veltrix.foundation.spreadsheets.file_overview import FileOverview, SeenColumn
+from veltrix.foundation.spreadsheets.code_pages import ENCODING, chosen_code_page
+from veltrix.foundation.spreadsheets.file_overview import CodePage, FileOverview, SeenColumn, TextEncoding
 from veltrix.foundation.spreadsheets.xlsx_export import XLSX
 from veltrix.foundation.web.disconnects import cancel_on_disconnect
 from veltrix.foundation.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
@@ -43,6 +44,7 @@ from veltrix.foundation.web.requests import (
     created_response,
     require_media_type,
 )
+from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
 
@@ -70,12 +72,14 @@ class BankUploadOut(msgspec.Struct):
     rows: int
     columns: list[SeenColumn]
     fields: list[str]
+    encoding: TextEncoding | UnsetType = UNSET
 
 
 class BankColumns(msgspec.Struct, forbid_unknown_fields=True):
     """The field of each column of a bank file, by column letter. Other columns are ignored.
 
     `decimal` is the decimal separator, if it cannot be detected. With `dry_run`, nothing is recorded.
+    `encoding` replaces the upload's.
     """
 
     columns: Annotated[
@@ -84,12 +88,18 @@ class BankColumns(msgspec.Struct, forbid_unknown_fields=True):
     ]
     decimal: Literal["", "point", "comma"] = ""
     dry_run: bool = False
+    encoding: CodePage | None = None
 
 
 class _Upload(msgspec.Struct):
     file: StoredFile
     seen: FileOverview
     """The detected columns, with sample values."""
+
+    @property
+    def code_page(self) -> CodePage | None:
+        encoding = self.seen.file.encoding
+        return encoding.name if encoding else None
 
 
 _DRY_RUN: Final = QueryParam(
@@ -136,7 +146,7 @@ class StatementOperations:
         scope=Scope.WRITE,
         replay="_replay_statement",
         filters_by_event=True,
-        query=(_DRY_RUN, ONE_EVENT),
+        query=(_DRY_RUN, ONE_EVENT, ENCODING),
         body=_STATEMENT_BODY,
         returns="The result of each row",
         problems=("unknown_event", "upgrade_in_progress"),
@@ -147,12 +157,15 @@ class StatementOperations:
         The replay of an idempotent request is always a dry run.
         """
         require_media_type(request.headers.get(b"content-type"), _MEDIA_TYPES)
-        dry_run = request.query("dry_run", "event").get("dry_run", "false")
+        query = request.query("dry_run", "event", "encoding")
+        dry_run = query.get("dry_run", "false")
         if dry_run not in ("false", "true"):
             raise invalid_query("dry_run", "wrong_value", expected="false, true")
         scope = await self._scope(request)
         raw = await request.body(self._settings.current.import_max_bytes)
-        statement = await cancel_on_disconnect(request, self._reader.read(raw, scope))
+        statement = await cancel_on_disconnect(
+            request, self._reader.read(raw, scope, chosen_code_page(query))
+        )
         request.is_dry_run = dry_run == "true" or is_replay
         return await self._importer.run(request, scope, statement, dry_run=request.is_dry_run)
 
@@ -170,16 +183,18 @@ class StatementOperations:
         " in all requests about the file.",
         scope=Scope.WRITE,
         filters_by_event=True,
-        query=(ONE_EVENT,),
+        query=(ONE_EVENT, ENCODING),
         body=_STATEMENT_BODY,
         returns="The file's columns",
         problems=("unknown_event",),
     )
-    async def upload(self, request: HttpRequest) -> Created[BankUploadOut]:
+    async def upload(self, request: HttpRequest, query: Query) -> Created[BankUploadOut]:
         media_type = require_media_type(request.headers.get(b"content-type"), _MEDIA_TYPES)
         scope = await self._scope(request)
         raw = await request.body(self._settings.current.import_max_bytes, limits.UPLOAD_TIMEOUT_S)
-        overview = await cancel_on_disconnect(request, self._reader.read_columns(raw, scope))
+        overview = await cancel_on_disconnect(
+            request, self._reader.read_columns(raw, scope, chosen_code_page(query))
+        )
 
         async def content() -> AsyncIterator[bytes]:
             yield raw
@@ -204,13 +219,18 @@ class StatementOperations:
         ORGANIZER,
         scope=Scope.WRITE,
         filters_by_event=True,
-        query=(ONE_EVENT,),
+        query=(ONE_EVENT, ENCODING),
         returns="The file's columns",
         problems=("unknown_event", "unknown_file"),
     )
-    async def read_upload(self, request: HttpRequest, upload_id: str) -> BankUploadOut:
+    async def read_upload(self, request: HttpRequest, upload_id: str, query: Query) -> BankUploadOut:
         upload = await self._find_upload(request, await event_scope(self._event_cache, request))
-        return _upload_out(upload_id, upload.seen)
+        code_page = chosen_code_page(query)
+        if code_page in (None, upload.code_page):
+            return _upload_out(upload_id, upload.seen)
+        scope = await self._scope(request)
+        raw = await self._content(scope.organizer, upload)
+        return _upload_out(upload_id, await self._reader.read_columns(raw, scope, code_page))
 
     @Operation(
         "POST",
@@ -234,8 +254,9 @@ class StatementOperations:
         upload = await self._find_upload(request, scope)
         if faults := list(_validate_columns(body)):
             raise invalid_body(*faults)
-        raw = b"".join([part async for part in self._files.read(scope.organizer, upload.file)])
-        reading = self._reader.read(raw, scope, body.columns, _DECIMAL_SEPARATORS[body.decimal])
+        raw = await self._content(scope.organizer, upload)
+        code_page = body.encoding or upload.code_page
+        reading = self._reader.read(raw, scope, code_page, body.columns, _DECIMAL_SEPARATORS[body.decimal])
         statement = await cancel_on_disconnect(request, reading)
         request.is_dry_run = body.dry_run or is_replay
         return await self._importer.run(request, scope, statement, dry_run=request.is_dry_run)
@@ -248,6 +269,9 @@ class StatementOperations:
             self._ports.queries, self._orders, await event_scope(self._event_cache, request)
         )
 
+    async def _content(self, organizer: str, upload: _Upload) -> bytes:
+        return b"".join([part async for part in self._files.read(organizer, upload.file)])
+
     async def _find_upload(self, request: HttpRequest, scope: EventScope) -> _Upload:
         """Load the upload in the request's path. Raises `Problem` unknown_file."""
         record = await self._uploads.get(scope.organizer, request.params["upload"])
@@ -258,7 +282,11 @@ class StatementOperations:
 
 def _upload_out(upload_id: str, overview: FileOverview) -> BankUploadOut:
     return BankUploadOut(
-        upload_id, overview.rows, overview.columns, [field.value for field in StatementField]
+        upload_id,
+        overview.rows,
+        overview.columns,
+        [field.value for field in StatementField],
+        overview.file.encoding or UNSET,
     )
 
 

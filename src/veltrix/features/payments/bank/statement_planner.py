@@ -53,6 +53,8 @@ class StatementPlan:
     questions: QuestionIndex
 
 
+FindStoredKeys = Callable[[frozenset[str]], Awaitable[dict[str, str]]]
+"""Returns those of the keys that payments of the file have in other encodings, by their present keys."""
 ClaimStoredIds = Callable[[StatementScope, Sequence[Plan], QuestionIndex, IdAllocator], Awaitable[None]]
 """Adds to each `Plan.seen` the ids under which the payment was imported without a `SeenPayment`."""
 
@@ -76,13 +78,16 @@ class StatementPlanner:
         self._claim_stored_ids = claim_stored_ids
         self._returned = returned
 
-    async def plan(self, scope: StatementScope, payments: Sequence[StatementPayment]) -> StatementPlan:
+    async def plan(
+        self, scope: StatementScope, payments: Sequence[StatementPayment], find_stored_keys: FindStoredKeys
+    ) -> StatementPlan:
         """Plan the import of `payments` for the events in `scope`.
 
         Every plan that concerns these events starts with the action `RECORD`. Each check looks at the plans
         that still have this action, and may change it.
         """
         history = await self._history.load_for_days(scope.organizer, {payment.day for payment in payments})
+        await _adopt_stored_keys(payments, history, find_stored_keys)
         questions = await self._questions.index(scope.organizer)
         matches = await self._matcher.match(scope, payments)
         id_allocator = IdAllocator(
@@ -178,6 +183,29 @@ class StatementPlanner:
                 suggestion = _suggest_debtors(payment, debtors_by_currency)
                 if suggestion.parts and not questions.is_settled(plan.seen.questions, suggestion.event):
                     plan.suggestion, plan.question_event = suggestion, suggestion.event
+
+
+async def _adopt_stored_keys(
+    payments: Sequence[StatementPayment], history: Mapping[str, Record[SeenPayment]], find: FindStoredKeys
+) -> None:
+    """Give payments that were imported in another encoding the keys that they had then.
+
+    The search is expensive, so it is limited to stored payments that the file seems to lack, and that have
+    the amount and the references of a payment that seems new.
+    """
+
+    def outline(payment: SeenPayment) -> tuple[int, frozenset[str]]:
+        return payment.amount_minor, frozenset(payment.references)
+
+    absent_keys = history.keys() - {payment.key for payment in payments}
+    if not absent_keys:
+        return
+    new_payments = [payment for payment in payments if payment.key not in history]
+    new_outlines = {outline(SeenPayment.from_payment(payment)) for payment in new_payments}
+    if candidates := frozenset(key for key in absent_keys if outline(history[key].value) in new_outlines):
+        stored_keys = await find(candidates)
+        for payment in new_payments:
+            payment.key = stored_keys.get(payment.key, payment.key)
 
 
 def _new_plan(

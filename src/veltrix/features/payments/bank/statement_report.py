@@ -18,6 +18,7 @@ from veltrix.features.payments.bank.statement_scope import StatementScope
 from veltrix.features.payments.bank.statements.transactions import IgnoredRow, IgnoreReason
 from veltrix.features.payments.bank.unmatched_payments import Part, Reason
 from veltrix.foundation.schemas.registration_responses import BalanceOut
+from veltrix.foundation.spreadsheets.file_overview import TextEncoding
 from veltrix.foundation.web.problems import OtherEvent
 from veltrix.ports.paging import load_events
 from veltrix.ports.queries import Queries
@@ -75,6 +76,7 @@ class BankReport(msgspec.Struct):
     dry_run: bool
     summary: BankSummary
     ignored: list[IgnoredRow]
+    encoding: TextEncoding | UnsetType = UNSET
 
 
 async def named_events(queries: Queries, scope: StatementScope, plans: Sequence[Plan]) -> dict[str, Event]:

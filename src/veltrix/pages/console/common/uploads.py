@@ -35,10 +35,16 @@ async def read_upload(visitor: Visitor, max_bytes: int = 0) -> Upload:
     return Upload(fields, name, content)
 
 
+def chosen_encoding(fields: dict[str, str]) -> dict[str, str]:
+    """Return the API's parameter for the encoding that a preview's form has, if it has one."""
+    return {"encoding": fields["encoding"]} if fields.get("encoding") else {}
+
+
 async def post_file(
     visitor: Visitor, response_type: type[T], path: str, upload: Upload, query: dict[str, str] | None = None
 ) -> T:
     """Send a form's file to the API, and return the response. Raises `Problem`."""
+    query = (query or {}) | chosen_encoding(upload.fields)
     headers = {"content-type": "application/octet-stream"}
     response = await visitor.api.send("POST", path, upload.content, query=query, headers=headers)
     assert isinstance(response, HttpResponse), "this operation does not stream"

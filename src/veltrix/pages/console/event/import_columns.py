@@ -32,6 +32,7 @@ from veltrix.pages.console.common.pages import (
     console_page,
     on_problem,
 )
+from veltrix.pages.console.common.uploads import chosen_encoding
 from veltrix.ports.access import Scope
 
 _METADATA_OPTION: Final = "metadata"
@@ -52,7 +53,7 @@ class ImportPages(PageGroup):
     @console_page("GET", "/events/{event}/lists/{upload}", "columns", Scope.WRITE)
     async def columns(self, visitor: Visitor) -> HttpResponse:
         """Show the columns with sample cells and suggested fields."""
-        return await self._render_mapping_page(visitor)
+        return await self._render_mapping_page(visitor, {})
 
     @console_form("/events/{event}/lists/{upload}", "chooseColumns", Scope.WRITE)
     async def choose(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -61,6 +62,9 @@ class ImportPages(PageGroup):
         The page is shown again if the chosen columns contain statuses or ticket names that still need
         mapping.
         """
+        if fields.get("action") == "encoding":
+            # The headings may read differently now, so the columns are suggested anew.
+            return await self._render_mapping_page(visitor, chosen_encoding(fields))
         event_id = visitor.event_id
         upload_id = quote(visitor.request.params["upload"])
         mapping = {name.removeprefix("column."): field for name, field in fields.items()
@@ -74,6 +78,7 @@ class ImportPages(PageGroup):
             "category": fields.get("category", ""),  # the ticket type for rows that name none
             "again": bool(fields.get("again")),  # also import people who have cancelled
             "incomplete": bool(fields.get("incomplete")),  # accept rows that lack required answers
+            **chosen_encoding(fields),
         }
         if fields.get("missing_email"):
             body["missing_email"] = True
@@ -81,7 +86,7 @@ class ImportPages(PageGroup):
             body["dates"] = fields["dates"]
         if fields.get("arrangement"):  # how rows without payment information are paid
             body["arrangement"] = fields["arrangement"]
-        uploaded = await _read_upload(visitor)
+        uploaded = await _read_upload(visitor, fields)
         ticket_column = _column(uploaded, fields, "categories")
         statuses = _statuses(uploaded, fields)
         if any(not status.suggested and field not in fields for field, status in statuses.items()):
@@ -108,14 +113,14 @@ class ImportPages(PageGroup):
         return visitor.redirect(f"/console/events/{event_id}/jobs/{job.id}")
 
     async def _render_mapping_page(
-        self, visitor: Visitor, fields: Fields | None = None, problem: Problem | None = None
+        self, visitor: Visitor, fields: Fields, problem: Problem | None = None
     ) -> HttpResponse:
         event = await read_event(visitor)
-        upload = await _read_upload(visitor)
+        upload = await _read_upload(visitor, fields)
         required_answers = {
             f"answers.{question.key}" for question in event.form.questions if question.required
         }
-        if fields is None:
+        if fields == chosen_encoding(fields):  # nothing else has been chosen yet
             fields = {f"column.{column.column}": column.field or "" for column in upload.columns}
             # Accept incomplete rows by default if a required question has no column.
             fields["incomplete"] = "" if required_answers <= set(fields.values()) else "1"
@@ -148,10 +153,12 @@ class ImportPages(PageGroup):
         )
 
 
-async def _read_upload(visitor: Visitor) -> UploadOut:
+async def _read_upload(visitor: Visitor, fields: Fields) -> UploadOut:
     params = visitor.request.params
     return await visitor.api.read(
-        UploadOut, f"/v1/events/{params['event']}/uploads/{quote(params['upload'])}"
+        UploadOut,
+        f"/v1/events/{params['event']}/uploads/{quote(params['upload'])}",
+        **chosen_encoding(fields),
     )
 
 

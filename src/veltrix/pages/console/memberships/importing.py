@@ -18,7 +18,7 @@ from veltrix.pages.console.common.pages import (
     console_page,
     on_problem,
 )
-from veltrix.pages.console.common.uploads import post_file, read_upload
+from veltrix.pages.console.common.uploads import chosen_encoding, post_file, read_upload
 from veltrix.pages.console.memberships.lists import LIST_PAGE, api_path, list_url, read_list, typed_last_day
 from veltrix.ports.access import Scope
 
@@ -70,6 +70,8 @@ async def _preview(visitor: Visitor, fields: Fields) -> HttpResponse:
     path = f"{_upload_path(visitor)}/preview"
     report = await visitor.api.call(MembershipImportOut, "POST", path, _choices(fields))
     shown = fields | {_COLUMN_PREFIX + column.column: column.field or "" for column in report.columns}
+    if report.encoding:
+        shown["encoding"] = report.encoding.name
     return visitor.page(
         "membership_import.html",
         back=list_url(visitor),
@@ -99,7 +101,12 @@ def _choices(fields: Fields) -> dict[str, object]:
         for name, field in fields.items()
         if name.startswith(_COLUMN_PREFIX) and field
     }
-    return {"columns": columns, "dates": fields.get("dates") or None, "last_day": typed_last_day(fields)}
+    return {
+        "columns": columns,
+        "dates": fields.get("dates") or None,
+        "last_day": typed_last_day(fields),
+        **chosen_encoding(fields),
+    }
 
 
 def _fingerprint(fields: Fields) -> str:

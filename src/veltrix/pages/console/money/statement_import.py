@@ -22,7 +22,7 @@ from veltrix.pages.console.common.pages import (
     console_form,
     console_page,
 )
-from veltrix.pages.console.common.uploads import Upload, post_file, read_upload
+from veltrix.pages.console.common.uploads import Upload, chosen_encoding, post_file, read_upload
 from veltrix.pages.console.money.views import (
     FINANCES_PAGE,
     event_in_path,
@@ -64,6 +64,7 @@ class BankFilePages(PageGroup):
             },
             "decimal": fields.get("decimal", ""),
             "dry_run": fields.get("action") != "record",
+            **chosen_encoding(fields),
         }
         path = f"{_upload_path(visitor)}/record"
         try:
@@ -137,7 +138,8 @@ def _outcome(visitor: Visitor, report: BankReport) -> Iterator[str]:
 async def _columns_dialog(
     visitor: Visitor, fields: Fields | None, problem: Problem | None = None, report: BankReport | None = None
 ) -> HttpResponse:
-    upload = await visitor.api.read(BankUploadOut, _upload_path(visitor), **event_query(visitor))
+    query = event_query(visitor) | chosen_encoding(fields or {})
+    upload = await visitor.api.read(BankUploadOut, _upload_path(visitor), **query)
     words = visitor.text["bank_file"]
     if fields is None:
         fields = {f"column.{column.column}": column.field or "" for column in upload.columns}
@@ -154,6 +156,7 @@ async def _columns_dialog(
         report,
         "bank_columns.html",
         columns=upload.columns,
+        encoding=upload.encoding,
         meanings=[("", words["ignore"]), *((field, words[field]) for field in upload.fields)],
         fields=fields,
         faults=faults,

@@ -285,12 +285,12 @@ async def _file_dialog(visitor: Visitor, event: EventOut, upload: Upload) -> Htt
             visitor, SeatingPlanOut, "/v1/seating-plans", upload, {"columns": column_mapping}
         )
     except UnreadablePlan as error:
-        # If columns were found, the organizer may still fix the error by assigning them differently.
-        if not error.columns:
+        # The organizer may still fix the error by choosing other columns or another encoding.
+        if not error.columns and not error.encoding:
             raise
-        columns, problem = error.columns, error
+        columns, encoding, problem = error.columns, error.encoding, error
     else:
-        columns, fields["hall"] = plan.columns, plan.hall
+        columns, encoding, fields["hall"] = plan.columns, plan.encoding or None, plan.hall
         unused = [column.heading or column.column for column in columns if not column.field]
         unused += [*plan.unused_sheets, *(f"{text} ({cell})" for cell, text in plan.unused_cells.items())]
         with suppress(HallError):
@@ -306,6 +306,7 @@ async def _file_dialog(visitor: Visitor, event: EventOut, upload: Upload) -> Htt
         doubts=visitor.faults(problem).values(),
         hall=hall,
         columns=columns,
+        encoding=encoding,
         unused=unused,
         content=content,
     )

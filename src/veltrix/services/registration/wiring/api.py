@@ -20,6 +20,7 @@ from veltrix.features.events.code_batches import AccessCodeOperations
 from veltrix.features.events.draw_files import DrawFileOperations
 from veltrix.features.events.operations import EventOperations
 from veltrix.features.events.parts import EventPartOperations
+from veltrix.features.imports.file_reader import ListReader
 from veltrix.features.imports.operations import ImportOperations
 from veltrix.features.imports.run import Importer
 from veltrix.features.imports.seating_plans import SeatingPlanOperations
@@ -321,7 +322,7 @@ def _bank_statements(base: Foundation, features: Features) -> list[object]:
         base.stores.restores,
         base.stores.statement_times,
     )
-    reader = StatementReader(base.settings, base.isolation)
+    reader = StatementReader(base.settings, base.isolation, base.stores.brandings)
     return [
         StatementOperations(
             ports, base.settings, base.signer, event_cache, features.jobs.files, reader, importer, base.orders
@@ -371,7 +372,7 @@ def _lists(base: Foundation, features: Features) -> list[object]:
         reports,
         ReportFileOperations(base.ports.clock, base.event_cache, isolation, reports),
         SalesReportOperations(base.ports, base.orders, base.stores.series, isolation),
-        SeatingPlanOperations(base.settings, isolation),
+        SeatingPlanOperations(base.settings, isolation, base.stores.brandings),
         ImportOperations(
             base.settings,
             base.event_cache,
@@ -386,7 +387,7 @@ def _lists(base: Foundation, features: Features) -> list[object]:
                 base.state,
                 features.registrations.register,
             ),
-            isolation,
+            ListReader(base.settings, base.isolation, base.stores.brandings),
         ),
     ]
 

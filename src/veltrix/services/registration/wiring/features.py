@@ -19,6 +19,7 @@ from veltrix.features.door.access import DoorAccess
 from veltrix.features.door.ticket_list import DoorListOperations, DoorTicketReader
 from veltrix.features.events.draw_worker import DrawWorker
 from veltrix.features.events.seat_availability import SeatAvailability
+from veltrix.features.imports.file_reader import ListReader
 from veltrix.features.imports.jobs import ImportJobs
 from veltrix.features.imports.run import Importer
 from veltrix.features.invitations.added_tickets import AddedTickets
@@ -384,7 +385,7 @@ class BulkParts:
             jobs.files,
             self.reports,
             jobs.requests,
-            base.isolation,
+            ListReader(base.settings, base.isolation, base.stores.brandings),
             Importer(
                 base.ports, base.settings, base.links, base.submitter, base.stores.locks, base.state, register
             ),

@@ -20,6 +20,12 @@ def membership_handlers(base: Foundation, features: Features) -> list[object]:
         MembershipListOperations(editor, usage, base.ports.clock),
         MembershipOperations(editor, base.ports.clock),
         MembershipImportOperations(
-            base.ports, base.settings, base.signer, editor, features.jobs.files, base.isolation
+            base.ports,
+            base.settings,
+            base.signer,
+            editor,
+            features.jobs.files,
+            base.isolation,
+            base.stores.brandings,
         ),
     ]

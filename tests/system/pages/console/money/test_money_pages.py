@@ -20,6 +20,27 @@ DROP_FILE = """{{
 }}"""
 
 
+async def test_bank_file_is_kept_while_another_encoding_is_chosen(tmp_path):
+    async with served_console() as (platform, url, sign_in_link):
+        await platform.open_event(**TRANSFER_PAYMENT)
+        content = statement("2026-04-20,9.00,Michał Wąsik,,Bilet dla Małgorzaty Żółtowskiej").encode("cp1250")
+        with browser(tmp_path) as tab:
+            await tab.emulate(width=320, dark=False, language="en")
+            await tab.open(sign_in_link)
+            await tab.follow("Sign in")
+            await tab.open(f"{url}/console/finances")
+            await tab.run(DROP_FILE.format(f"new Uint8Array({list(content)})"))
+            await tab.until("document.querySelector('dialog bdi')?.textContent === 'Micha³ W¹sik'")
+            await tab.click("Choose another encoding")
+            await check_page(tab)
+            await tab.run("document.querySelector('[name=encoding]').value = 'windows-1250'")
+            await tab.click("Use this encoding")
+            await tab.until("document.querySelector('dialog bdi')?.textContent === 'Michał Wąsik'")
+            await tab.click("Record payments")
+            await tab.until("!document.querySelector('dialog [name=encoding]')")
+        assert "Michał Wąsik" in str(await StatementImporter(platform).questions())
+
+
 async def test_dropped_bank_file_is_previewed_recorded_and_its_unmatched_payment_assigned(tmp_path):
     """The statement has Ada's payment with its reference, a payment without a reference, and a bank fee."""
     async with served_console() as (platform, url, sign_in_link):

@@ -22,7 +22,6 @@ from veltrix.features.payments.bank.statements.transactions import (
     IgnoreReason,
     StatementRow,
 )
-from veltrix.foundation.spreadsheets.csv_reader import decode
 from veltrix.foundation.spreadsheets.file_overview import ReaderFault, UnreadableFile
 
 _UTF_16_BOMS: Final = (BOM_UTF16_LE, BOM_UTF16_BE)
@@ -78,7 +77,7 @@ def read_camt(raw: bytes, rows_max: int) -> list[StatementRow]:
     parser = XMLParser(target=entries)  # noqa: S314 - `_EntryParser` rejects entity definitions
     try:
         # Expat would trust the outdated encoding declaration of a file that was re-saved as UTF-16.
-        parser.feed(decode(raw)[0] if raw.startswith(_UTF_16_BOMS) else raw)
+        parser.feed(raw.decode("utf-16") if raw.startswith(_UTF_16_BOMS) else raw)
         parser.close()
     except (ParseError, ValueError, LookupError):
         raise UnreadableFile(ReaderFault("", "no_bank_file")) from None

@@ -1,7 +1,7 @@
 """Parses a bank statement: a table, CAMT (XML), MT940 (SWIFT text), or a ZIP archive of these.
 
-The files are untrusted, so `read_bank_file` and `read_bank_file_columns` run in a separate process. Their
-input is one line of JSON parameters followed by the file, and their output is JSON.
+The files are untrusted, so the functions that take a `source` run in a separate process. Their input
+is one line of JSON parameters followed by the file, and their output is JSON.
 
 Every row becomes an incoming payment or an `IgnoredRow`. A payment's `key` is a hash of its normalized
 content, by which a later import recognizes it, even if the statement was exported again.
@@ -13,12 +13,14 @@ import re
 import zipfile
 from collections import ChainMap, Counter, defaultdict
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from decimal import Decimal
 from hashlib import blake2b
 from io import BytesIO
-from typing import BinaryIO, Final
+from typing import BinaryIO, Final, NamedTuple
 
 import msgspec
+from charset_normalizer.constant import IANA_SUPPORTED
 
 from veltrix.domain import limits
 from veltrix.domain.money.currencies import MINOR_DIGITS
@@ -36,12 +38,15 @@ from veltrix.features.payments.bank.statements.transactions import (
 )
 from veltrix.formats.formatting.name_matching import fold_name, fold_with_umlauts, name_key
 from veltrix.foundation.spreadsheets.cells import cell_at, column_letters
-from veltrix.foundation.spreadsheets.csv_reader import decode, read_delimited
+from veltrix.foundation.spreadsheets.csv_reader import read_delimited
+from veltrix.foundation.spreadsheets.decoding import decode, other_readings
 from veltrix.foundation.spreadsheets.file_overview import (
+    CodePage,
     FileOverview,
     FileReport,
     ReaderFault,
     SeenColumn,
+    TextEncoding,
     UnreadableFile,
 )
 from veltrix.foundation.spreadsheets.workbook_reader import is_workbook, read_workbook
@@ -61,7 +66,8 @@ class StatementParseParams(msgspec.Struct):
     """The options for parsing a statement."""
 
     rows_max: int
-    charset: str = ""
+    code_pages: tuple[CodePage, ...] = (CodePage.WESTERN,)
+    """The encodings that the file may have beside Unicode."""
     events: dict[str, str] = {}
     """The currency of each of the organizer's events, by event id. Used for rows without a currency."""
     currency: str = "EUR"
@@ -72,6 +78,8 @@ class StatementParseParams(msgspec.Struct):
     """The decimal separator, or empty to detect it."""
     own_ibans: frozenset[str] = frozenset()
     """The organizer's own accounts."""
+    stored_keys: frozenset[str] = frozenset()
+    """The keys that `find_stored_keys` looks for."""
 
 
 class StatementPayment(msgspec.Struct, kw_only=True):
@@ -101,11 +109,28 @@ class StatementPayment(msgspec.Struct, kw_only=True):
     """The raw text of a date that could not be parsed."""
 
 
+class _File(NamedTuple):
+    """A statement, or one file of an archive. Workbooks and XML have no `text`: their parsers decode them."""
+
+    raw: bytes
+    text: str | None = None
+    encoding: TextEncoding | None = None
+
+
 class ParsedStatement(msgspec.Struct):
     """The rows of a file, or what is wrong with it."""
 
     payments: list[StatementPayment] = []
     ignored: list[IgnoredRow] = []
+    faults: list[ReaderFault] = []
+    encoding: TextEncoding | None = None
+    """The encoding of the first file that is not Unicode."""
+
+
+class StoredKeys(msgspec.Struct):
+    """The key under which a payment was stored, by the key that it has now."""
+
+    keys: dict[str, str] = {}
     faults: list[ReaderFault] = []
 
 
@@ -124,7 +149,9 @@ def read_bank_file_columns(source: BinaryIO, output: BinaryIO, folder: str) -> N
     params = msgspec.json.decode(source.readline(), type=StatementParseParams)
     overview = FileOverview(FileReport())
     try:
-        table = _table(source.read(), params)
+        file = _decoded(source.read(), params)
+        overview.file.encoding = file.encoding
+        table = _table(file, params)
         rows = [row for row in table.rows[table.start :] if row]
         overview.rows, overview.file.header_row = len(rows), table.start
         for index, column in enumerate(table.columns):
@@ -138,25 +165,73 @@ def read_bank_file_columns(source: BinaryIO, output: BinaryIO, folder: str) -> N
     output.write(msgspec.json.encode(overview))
 
 
+def find_stored_keys(source: BinaryIO, output: BinaryIO, folder: str) -> None:
+    """Read a `StatementParseParams` and the file after it; write the `StoredKeys`.
+
+    A key hashes decoded text, and an earlier import may have guessed any encoding. The encoding also decides
+    which headings are recognized, so the whole file is parsed in each, until all keys are found.
+    """
+    params = msgspec.json.decode(source.readline(), type=StatementParseParams)
+    finder = _ReferenceFinder(params.events)
+    files = (_decoded(raw, params) for raw in _files(source.read()))
+    found = StoredKeys()
+    missing = set(params.stored_keys)
+    for key, other_key in (pair for file in files for pair in _other_keys(file, finder, params)):
+        if other_key in missing and key not in found.keys:
+            found.keys[key] = other_key
+            missing.remove(other_key)
+        if not missing:
+            break
+    output.write(msgspec.json.encode(found))
+
+
+def _other_keys(
+    file: _File, finder: _ReferenceFinder, params: StatementParseParams
+) -> Iterator[tuple[str, str]]:
+    """Yield the key of each payment together with each key that it has in another encoding."""
+    if file.text is None or file.encoding is None:
+        return
+    keys = _keys_by_row(file, finder, params)
+    for _, text in other_readings(file.raw, file.text, (*CodePage, *IANA_SUPPORTED)):
+        with suppress(UnreadableFile):
+            other_keys = _keys_by_row(_File(file.raw, text), finder, params)
+            yield from ((key, other_keys[row]) for row, key in keys.items() if row in other_keys)
+
+
+def _keys_by_row(file: _File, finder: _ReferenceFinder, params: StatementParseParams) -> dict[int, str]:
+    rows = _parse_file(file, finder, params)
+    return {row.row: row.key for row in rows if isinstance(row, StatementPayment)}
+
+
 def _parse(raw: bytes, params: StatementParseParams) -> ParsedStatement:
     payments, ignored = dict[str, StatementPayment](), list[IgnoredRow]()
-    reference_finder = _ReferenceFinder(params.events)
-    for file_number, file in enumerate(_files(raw)):
-        content_counts: Counter[str] = Counter()
-        for row in _rows(file, params):
+    finder = _ReferenceFinder(params.events)
+    encoding: TextEncoding | None = None
+    for file_number, content in enumerate(_files(raw)):
+        file = _decoded(content, params)
+        encoding = encoding or file.encoding
+        for row in _parse_file(file, finder, params):
             if isinstance(row, IgnoredRow):
-                ignored.append(IgnoredRow(row.row, row.reason, row.text[:_SHOWN_CHARS], row.day))
+                ignored.append(row)
                 continue
-            payment = _payment(row, reference_finder.find(row), params, content_counts)
-            if not payment.amount_minor:
-                ignored.append(IgnoredRow(row.row, IgnoreReason.NO_PAYMENT, payment.text))
-                continue
-            if payment.key in payments:
-                ignored.append(IgnoredRow(row.row, IgnoreReason.REPEATED, payment.text))
-            payments.setdefault(payment.key, payment).files.append(file_number)
+            if row.key in payments:
+                ignored.append(IgnoredRow(row.row, IgnoreReason.REPEATED, row.text))
+            payments.setdefault(row.key, row).files.append(file_number)
         if len(payments) > params.rows_max:
             raise UnreadableFile(ReaderFault("", "too_many", {"most": params.rows_max}))
-    return ParsedStatement(list(payments.values()), ignored)
+    return ParsedStatement(list(payments.values()), ignored, encoding=encoding)
+
+
+def _parse_file(
+    file: _File, finder: _ReferenceFinder, params: StatementParseParams
+) -> Iterator[StatementPayment | IgnoredRow]:
+    content_counts: Counter[str] = Counter()
+    for row in _rows(file, params):
+        if isinstance(row, IgnoredRow):
+            yield IgnoredRow(row.row, row.reason, row.text[:_SHOWN_CHARS], row.day)
+            continue
+        payment = _payment(row, finder.find(row), params, content_counts)
+        yield payment if payment.amount_minor else IgnoredRow(row.row, IgnoreReason.NO_PAYMENT, payment.text)
 
 
 class _ReferenceFinder:
@@ -228,22 +303,27 @@ def _is_visible_file(name: str) -> bool:
     return not name.startswith("__MACOSX/") and not name.rpartition("/")[2].startswith(".")
 
 
-def _rows(raw: bytes, params: StatementParseParams) -> Iterable[StatementRow]:
-    if not is_workbook(raw):
-        if _XML_START.match(raw):
-            return read_camt(raw, params.rows_max)
-        text = decode(raw, params.charset)[0]
-        if is_mt940(text):
-            return read_mt940(text)
-    return read_table(_table(raw, params), params.currency, params.decimal)
+def _decoded(raw: bytes, params: StatementParseParams) -> _File:
+    if is_workbook(raw) or _XML_START.match(raw):
+        return _File(raw)
+    text, _, encoding = decode(raw, params.code_pages)
+    return _File(raw, text, encoding)
 
 
-def _table(raw: bytes, params: StatementParseParams) -> StatementTable:
-    if is_workbook(raw):
-        *_, rows = read_workbook(raw, params.rows_max, bank_columns.heading_score)
+def _rows(file: _File, params: StatementParseParams) -> Iterable[StatementRow]:
+    if _XML_START.match(file.raw):
+        return read_camt(file.raw, params.rows_max)
+    if file.text and is_mt940(file.text):
+        return read_mt940(file.text)
+    return read_table(_table(file, params), params.currency, params.decimal)
+
+
+def _table(file: _File, params: StatementParseParams) -> StatementTable:
+    if is_workbook(file.raw):
+        *_, rows = read_workbook(file.raw, params.rows_max, bank_columns.heading_score)
     else:
-        text = decode(raw, params.charset)[0]
-        if text.lstrip()[:1] == "<" or text.startswith(("%PDF", "{\\rtf")) or is_mt940(text):
+        text = file.text
+        if text is None or text.lstrip()[:1] == "<" or text.startswith(("%PDF", "{\\rtf")) or is_mt940(text):
             raise UnreadableFile(ReaderFault("", "no_bank_file"))
         rows = read_delimited(text, params.rows_max, bank_columns.heading_score, damaged=True)[0]
     return detect_table(rows, params.currency, params.columns)
