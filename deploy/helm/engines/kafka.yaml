@@ -39,6 +39,7 @@ spec:
       controller.quorum.election.timeout.ms: 400
       controller.quorum.fetch.timeout.ms: 800
       replica.lag.time.max.ms: 5000
+      replica.fetch.backoff.ms: 100
       socket.listen.backlog.size: 1024
   entityOperator:
     userOperator: {}

@@ -88,6 +88,7 @@ def test_broker_settings_require_majority_replication(tmp_path: Path):
     assert {config["min.insync.replicas"] for config in configs} == {"2"}
     assert {config["default.replication.factor"] for config in configs} == {"3"}
     assert {config["unclean.leader.election.enable"] for config in configs} == {"false"}
+    assert {config["replica.fetch.backoff.ms"] for config in configs} == {"100"}
     assert {config["controller.quorum.voters"] for config in configs} == {
         "1@10.77.9.1:9093,2@10.77.9.2:9093,3@10.77.9.3:9093"
     }

@@ -65,6 +65,7 @@ def properties(node: KafkaNode, nodes: Sequence[KafkaNode]) -> dict[str, str]:
         "controller.quorum.fetch.timeout.ms": "800",
         "controller.quorum.request.timeout.ms": "1000",
         "replica.lag.time.max.ms": "5000",  # then appends stop waiting for a lagging follower
+        "replica.fetch.backoff.ms": "100",  # appends wait for a follower that asked a new leader too early
         "controlled.shutdown.enable": "true",
         # All clients reconnect at once to a node that comes back. With a full backlog they wait 1 s, 2 s …
         "socket.listen.backlog.size": "1024",
