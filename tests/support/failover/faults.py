@@ -324,6 +324,55 @@ async def power_cut_takes_standby(bed: Testbed):
     await power_cut(bed, bed.peers(bed.standbys[0]))
 
 
+# The primary is lost while no standby may vote
+
+
+async def _lose_all_voters(bed: Testbed):
+    await bed.state_when(lambda state: not state.sync.sync_standby)
+
+
+async def lone_primary_restarts(bed: Testbed):
+    """The primary restarts without its standbys, and is lost before they return. The operator names one."""
+    bed.cluster.kill(bed.standbys)
+    await _lose_all_voters(bed)
+    await asyncio.to_thread(bed.cluster.stop, [bed.primary])
+    await bed.state_when(lambda state: not state.leader)
+    await bed.start([bed.primary])
+    await bed.state_when(lambda state: any(member.role == "primary" for member in state.members.values()))
+    await bed.next_commit(timeout_s=5)
+    await kill(bed)
+    await bed.start(bed.standbys)
+    await bed.state_when(
+        lambda state: not state.leader and sum(member.is_running for member in state.members.values()) == 2
+    )
+    positions = {}
+    for standby in bed.standbys:
+        async with bed.writers.connect(standby) as connection:
+            positions[standby.name] = await connection.fetchval("SELECT pg_last_wal_replay_lsn()")
+    await bed.patronictl("failover", "--force", "--candidate", max(positions, key=positions.get))
+
+
+async def only_non_voter_acknowledges(bed: Testbed):
+    """A standby whose Patroni hangs acknowledges commits. The other one lacks them, and returns first."""
+    lagging = await _lose_standby(bed)
+    (streaming,) = (standby for standby in bed.standbys if standby != lagging)
+    bed.signal_patroni(streaming, signal.SIGSTOP)
+    await _lose_all_voters(bed)
+    await asyncio.sleep(2)  # Patroni changes the server's setting after the key
+    assert await bed.next_commit()
+    bed.cluster.kill([bed.primary, streaming])
+    await bed.start([lagging])
+    await bed.state_when(
+        lambda state: (
+            state.leader != bed.primary.name
+            and lagging.name in state.members
+            and state.members[lagging.name].is_running
+        )
+    )
+    await asyncio.sleep(5)  # time for an election that must have no winner
+    await bed.start([bed.primary, streaming])
+
+
 # The watchers must not act
 
 
@@ -438,6 +487,7 @@ WEAKENED = (
     power_cut_takes_primary,
     power_cut_takes_standby,
 )
+WITHOUT_VOTERS = (lone_primary_restarts, only_non_voter_acknowledges)
 LEFT_TO_PATRONI = (
     switchover,
     planned_restart,
@@ -462,6 +512,7 @@ FAULTS = {
         deposed_is_readmitted,
         *SECOND_FAULTS,
         *WEAKENED,
+        *WITHOUT_VOTERS,
         *LEFT_TO_PATRONI,
         *HARMLESS,
     )

@@ -50,6 +50,14 @@ async def test_weakened_cluster_resumes_if_it_does_without_early_failover(fault)
     assert (on.lost, on.harm, off.harm) == (0, (), ())
 
 
+@pytest.mark.parametrize("early_failover", [True, False])
+@pytest.mark.parametrize("fault", faults.WITHOUT_VOTERS)
+async def test_primary_without_synchronous_standbys_loses_no_acknowledged_commit(fault, early_failover):
+    assert await outcomes(fault, early_failover=early_failover) == [
+        Outcome("ordinary", has_resumed=True, lost=0)
+    ]
+
+
 @pytest.mark.parametrize("fault", faults.LEFT_TO_PATRONI)
 async def test_planned_work_and_mixed_clusters_are_left_to_patroni(fault):
     (outcome,) = await outcomes(fault)

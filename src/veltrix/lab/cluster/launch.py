@@ -23,7 +23,7 @@ from veltrix.ops.setup.cluster_files import early_failover
 from veltrix.ops.setup.cluster_files.credentials import Credentials, Tls
 from veltrix.ops.setup.cluster_files.generator import Generator
 from veltrix.ops.setup.cluster_files.kafka import cluster_id
-from veltrix.ops.setup.cluster_files.postgres import SUPERUSER
+from veltrix.ops.setup.cluster_files.postgres import LAUNCHER, SUPERUSER
 from veltrix.ops.setup.cluster_files.private_files import write_private
 from veltrix.ops.setup.cluster_files.topology import SERVICES, Kind, Node
 
@@ -157,9 +157,9 @@ class Launcher:
             {} if self.plan.is_secured else {"postgresql": {"pg_hba": postgres.trust_rules(self._networks())}}
         )
         files = self.generator.patroni_files(node, self.tools.postgres_programs(), trust)
-        command: Sequence[str | Path] = postgres.patroni_command(self.tools, directory / "patroni.yml")
+        python = self.tools.patroni_python()
+        command = [python, directory / LAUNCHER, directory / "patroni.yml"]
         if self.plan.has_early_failover:
-            python = self.tools.patroni().resolve().with_name("python3")
             early_failover.add_files(files, self.generator, node, python, limits.EARLY_FAILOVER_SILENCE_S)
             command = [python, directory / early_failover.LAUNCHER, directory / early_failover.CONFIGURATION]
         write_private(directory, files)

@@ -1,9 +1,8 @@
-"""The commands that start local PostgreSQL: a single server, or a node under Patroni."""
+"""The commands that start a single local PostgreSQL server, and the pid file of any local server."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 
 from veltrix.lab.cluster.tools import Tools
 from veltrix.ops.setup.cluster_files.postgres import SUPERUSER, PostgresNode, parameters
@@ -37,11 +36,6 @@ def start_command(tools: Tools, node: PostgresNode, overrides: Mapping[str, str]
     settings = parameters() | listening | dict(overrides or {})
     options = [part for name, value in settings.items() for part in ("-c", f"{name}={value}")]
     return [str(tools.postgres()), "-D", str(node.data), *options]
-
-
-def patroni_command(tools: Tools, configuration: Path) -> list[str]:
-    """Return the command that runs Patroni in the foreground. Its PostgreSQL server can outlive it."""
-    return [str(tools.patroni()), str(configuration)]
 
 
 def postmaster_pid(node: PostgresNode) -> int | None:

@@ -70,6 +70,10 @@ class Tools:
         """Return Patroni's agent."""
         return self._require("patroni", "Patroni")
 
+    def patroni_python(self) -> Path:
+        """Return the interpreter of Patroni's virtual environment."""
+        return self.patroni().resolve().with_name("python3")
+
     def haproxy(self) -> Path:
         """Return the load balancer."""
         return self._require("haproxy", "HAProxy")

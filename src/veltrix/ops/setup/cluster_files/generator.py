@@ -117,6 +117,7 @@ class Generator:
             settings = merge_settings(settings, postgres.security(tls, self.credentials))
             files[postgres.LOGIN_FILE] = self._certificate(postgres.SUPERUSER)[IDENTITY_FILE]
         files["patroni.yml"] = json.dumps(merge_settings(settings, overrides), indent=2) + "\n"  # valid YAML
+        files[postgres.LAUNCHER] = TEMPLATES.get_template(f"{postgres.LAUNCHER}.j2").render()
         return files
 
     def service_files(self, node: Node, overrides: Settings) -> Files:

@@ -14,6 +14,8 @@ from veltrix.ops.setup.cluster_files.topology import Kind
 SUPERUSER: Final = "postgres"
 REPLICATION: Final = "replicator"
 SCOPE: Final = "veltrix"
+LAUNCHER: Final = "patroni_launcher.py"
+"""The script that starts Patroni, unless early failover is on."""
 LOGIN_FILE: Final = "login.pem"
 """The certificate that Patroni presents to PostgreSQL."""
 SERVICE_ROLES: Final[Mapping[Kind, str]] = {

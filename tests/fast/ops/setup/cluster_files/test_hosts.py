@@ -5,6 +5,7 @@ cluster's secrets to that directory, and later runs reuse them.
 """
 
 import json
+import re
 import shutil
 import tarfile
 import tomllib
@@ -171,7 +172,10 @@ def test_early_failover_changes_patroni_only_through_its_unit(directory):
         f"/etc/veltrix/postgres/{name}": "postgres"
         for name in ("early-failover.yml", "pre_promote.py", "run_patroni.py")
     }
-    assert b"\nExecStart=/opt/patroni/bin/patroni /etc/veltrix/postgres/patroni.yml\n" in off[unit][1]
+    launcher = "/etc/veltrix/postgres/patroni_launcher.py"
+    command = f"/opt/patroni/bin/python {launcher} /etc/veltrix/postgres/patroni.yml"
+    assert f"\nExecStart={command}\n".encode() in off[unit][1]
+    assert off[launcher][0] == "postgres"
     assert b"failover" not in off[unit][1] + off[steps][1]
     assert b"\nWants=veltrix-failover.service\n" in on[unit][1]
 
@@ -180,6 +184,16 @@ def test_early_failover_changes_patroni_only_through_its_unit(directory):
     assert settings["postgresql"].pop("pre_promote").split()[-1] in on
     assert settings["etcd3"].pop("use_proxies")
     assert settings == json.loads(off["/etc/veltrix/postgres/patroni.yml"][1])
+
+
+def test_launcher_lets_exactly_the_clusters_nodes_acknowledge_commits(directory):
+    launcher = {"__name__": "launcher"}
+    exec(generate(directory)["/etc/veltrix/postgres/patroni_launcher.py"][1], launcher)
+    names = set()
+    for file in directory.glob("*.tar"):
+        with tarfile.open(file) as archive:
+            names.add(json.load(archive.extractfile("etc/veltrix/postgres/patroni.yml"))["name"])
+    assert set(re.findall(r'"(.+?)"', launcher["ANY_NODE"])) == names
 
 
 def test_silence_that_a_planned_restart_would_exceed_is_refused(directory):
