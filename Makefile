@@ -209,15 +209,15 @@ compare: $(DEV) ## measure Veltrix beside pretix and draw the README's chart, wi
 	@PYTHONDONTWRITEBYTECODE= exec $(BIN)/python -m benchmarks.compare $(if $(QUICK),--quick)
 
 # FAULTS="nothing processing-stop" selects faults, and RATE=50 fixes the browsers a second. HOSTS=3 needs strace.
-MAIN_FAULTS := nothing processing-kill processing-stop registration-kill kafka-leader-kill postgres-primary-kill \
-	postgres-node-kill postgres-node-kill-again etcd-leader-kill everything-kill
+MAIN_FAULTS := nothing processing-kill processing-stop registration-kill kafka-broker-kill kafka-controller-kill \
+	postgres-primary-kill postgres-node-kill postgres-node-kill-again etcd-leader-kill cpu-starvation everything-kill
 HOST_FAULTS := disk-slow host-cut host-deaf host-mute host-slow
 FAULTS ?= $(if $(ALL),,$(MAIN_FAULTS) $(if $(filter-out 0,$(HOSTS)),$(HOST_FAULTS)))
 REHEARSE = PYTHONDONTWRITEBYTECODE= exec $(BIN)/veltrix cluster rehearse --events 2 --allow-slow \
 	--rate 8 --browsers $(or $(RATE),100 --fit-rate) --repeat $(or $(REPEAT),1) --hosts $(or $(HOSTS),0)
 # These are also measured without early failover.
 LEASE_FAULTS = $(filter $(or $(FAULTS),%),postgres-node-kill $(if $(filter-out 0,$(HOSTS)),host-cut))
-rehearse: $(DEV) ## measure a cluster's recovery from faults, in about 15 minutes (ALL=1: with soak tests; REPEAT=5; HOSTS=3 as root)
+rehearse: $(DEV) ## measure a cluster's recovery from faults, in about 20 minutes (ALL=1: with soak tests; REPEAT=5; HOSTS=3 as root)
 	@$(INSTALL) --cluster
 	@$(if $(LEASE_FAULTS),$(REHEARSE) $(addprefix --fault ,$(LEASE_FAULTS)))
 	@$(REHEARSE) --early-failover $(if $(LEASE_FAULTS),--more) $(addprefix --fault ,$(FAULTS))

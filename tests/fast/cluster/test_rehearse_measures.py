@@ -9,7 +9,7 @@ All inputs are made up; no cluster runs.
 from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import Any
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from typer.testing import CliRunner
@@ -25,7 +25,7 @@ from veltrix.lab.invariants.history import Kind as Asked
 from veltrix.lab.rehearsal import cpu_pressure, report
 from veltrix.lab.rehearsal.faults import FAULTS, FAULTS_BY_NAME, FaultContext
 from veltrix.lab.rehearsal.fencing import RehearsalTimeline, fencing_evidence
-from veltrix.lab.rehearsal.journeys import longest_wait_s, wait_after_s
+from veltrix.lab.rehearsal.journeys import longest_wait_s, slow_after_s, wait_after_s
 from veltrix.lab.rehearsal.measures import (
     MetricsSample,
     OffsetWatcher,
@@ -265,6 +265,43 @@ def test_every_fault_has_a_name_and_a_description():
         "disk-slow",
     }
     assert all(fault.needs_ha for fault in FAULTS if fault.needs_test_hosts)
+
+
+@pytest.mark.parametrize(
+    ("name", "controller", "victim"),
+    [
+        ("kafka-controller-kill", 1, 1),
+        ("kafka-controller-kill", 2, 2),
+        ("kafka-broker-kill", 1, 2),
+        ("kafka-broker-kill", 2, 3),
+        ("kafka-leader-kill", 1, 2),
+        ("kafka-leader-kill", 2, 2),
+    ],
+)
+def test_each_kafka_fault_kills_the_node_that_it_names(monkeypatch, name, controller, victim):
+    """Node 2 leads most partitions, and node 3 the rest."""
+    plan = make_plan(Profile.HA, hosts=0)
+    brokers = plan.nodes_of(Kind.KAFKA)
+    cluster = Mock(plan=plan, leader_of={Kind.KAFKA: brokers[controller - 1]}.get)
+    monkeypatch.setattr("veltrix.lab.rehearsal.faults.partition_leaders", lambda *_: [2, 3, 2])
+    FAULTS_BY_NAME[name].inject(FaultContext(cluster, (), OffsetWatcher(())))
+    cluster.kill.assert_called_once_with((brokers[victim - 1],))
+
+
+def test_recovery_from_starvation_ends_with_the_last_long_wait():
+    def visit(arrived_s, seen_s):
+        return Visit(0, None, "en", 1, "ticket", False, arrived_ns=arrived_s * 1e9, seen_ns=seen_s * 1e9)
+
+    backlog, relapse, normal = visit(10, 130), visit(180, 190), visit(192, 195)
+    assert slow_after_s([normal], 120, limit_s=5) == 0
+    assert slow_after_s([backlog, normal], 120, limit_s=5) == 10
+    assert slow_after_s([backlog, relapse, normal], 120, limit_s=5) == 70
+
+    fault = FAULTS_BY_NAME["cpu-starvation"]
+    starved = replace(PASSING_RESULT, measure=fault.measure, goal_s=fault.goal_s, deciding_s=130.0)
+    assert replace(starved, recovery_s=60.0, after_recovery_s=50.0).verdict == "PASS"
+    assert replace(starved, recovery_s=61.0).verdict == "SLOW"
+    assert Rehearsal().adapted_to(fault).cool_down_s > fault.goal_s, "a relapse would go unnoticed"
 
 
 def test_waits_exclude_time_on_payment_provider_page():

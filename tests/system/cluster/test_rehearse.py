@@ -83,6 +83,15 @@ def test_guarantees_hold_under_each_fault(cluster: LocalCluster, name: str):
         assert all(victim.startswith(Kind.PROCESSING) for victim in result.victims)
 
 
+def test_starved_cluster_sells_again_by_itself(cluster):
+    result = run_on_fast_loop(
+        run_rehearsal(cluster, "cpu-starvation", replace(SHORT_REHEARSAL, fault_duration_factor=0.25))
+    )
+    assert result.kept, (result.examples, result)
+    assert result.deciding_s > 1, "the fault has not slowed the cluster"
+    assert not any("exited" in text for text in result.evidence)
+
+
 def test_rush_is_compared_with_one_machine_and_survives_a_killed_decider(cluster):
     def run(*options):
         command = [

@@ -24,7 +24,13 @@ from veltrix.lab.rehearsal.report import RESULTS_FILE, read_results
 _PROCESSOR: Final = re.compile(r"^model name\s*: (.+)$", re.MULTILINE)
 _FSYNCS: Final = 15
 _COMMIT_BYTES: Final = 40 * 1024
-_PROCESS_FAULTS: Final = ("processing-kill", "kafka-leader-kill", "postgres-primary-kill")
+_PROCESS_FAULTS: Final = (
+    "processing-kill",
+    "kafka-leader-kill",
+    "kafka-broker-kill",
+    "kafka-controller-kill",
+    "postgres-primary-kill",
+)
 _NODE_FAULTS: Final = ("postgres-node-kill", "host-cut", "host-deaf", "host-mute")
 
 

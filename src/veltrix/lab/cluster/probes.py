@@ -138,7 +138,7 @@ def _probe_postgres(launcher: Launcher, node: Node) -> ProbeResult:
 def _probe_kafka(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
     """Probe the Kafka brokers. A broker is ready if the cluster's metadata lists it."""
     leader_counts = _leaderships(launcher)
-    controller = controller_of(launcher, nodes)
+    controller = latest_election(launcher, nodes).winner
     results = {}
     for node in nodes:
         if node.number not in leader_counts:
@@ -188,16 +188,22 @@ def _leaderships(launcher: Launcher) -> dict[int, int]:
     return counts
 
 
-def controller_of(launcher: Launcher, nodes: Sequence[Node]) -> int | None:
-    """Return the number of the active controller, from the latest election in these nodes' files."""
-    latest_election = (-1, -1)
+class Election(NamedTuple):
+    """An election of Kafka's controller. `winner` is a node's number, or -1 if nobody has won."""
+
+    epoch: int
+    winner: int
+
+
+def latest_election(launcher: Launcher, nodes: Sequence[Node]) -> Election:
+    """Return the latest election in the files of these Kafka nodes."""
+    latest = Election(-1, -1)
     for node in nodes:
         path = launcher.directory / node.name / "data" / "__cluster_metadata-0" / "quorum-state"
         with suppress(OSError, ValueError, KeyError):
             state = json.loads(path.read_text(encoding="utf-8"))
-            latest_election = max(latest_election, (int(state["leaderEpoch"]), int(state["leaderId"])))
-    _, leader_id = latest_election
-    return leader_id if leader_id >= 0 else None
+            latest = max(latest, Election(int(state["leaderEpoch"]), int(state["leaderId"])))
+    return latest
 
 
 def leader_of(launcher: Launcher, kind: Kind, alive: Callable[[Node], bool]) -> Node | None:

@@ -21,16 +21,17 @@ from typing import Final
 from veltrix.adapters.outbound.blocking import open_response
 from veltrix.lab.cluster.local import READY_S, ClusterError, LocalCluster
 from veltrix.lab.cluster.network import Direction
-from veltrix.lab.cluster.probes import kafka_admin, url_of
+from veltrix.lab.cluster.probes import kafka_admin, latest_election, url_of
 from veltrix.lab.rehearsal.measures import OffsetWatcher
 from veltrix.lab.rehearsal.provider import Provider
-from veltrix.lab.rehearsal.slowdowns import slow_disk, throttled
+from veltrix.lab.rehearsal.slowdowns import slow_disk, starved, throttled
 from veltrix.ops.setup.cluster_files.topology import Kind, Node
 
 COMMAND_TOPIC: Final = "veltrix.commands"
 _LEADER_PROBES: Final = 5
 """On a busy machine, even a healthy leader can miss a probe."""
 _LEADER_MOVE_TIMEOUT_S: Final = 30.0
+_LOAD_FACTOR_WITH_BUYERS: Final = 0.05
 _FSYNC_DELAY_MS: Final = 50
 _PACKET_DELAY_MS: Final = 10
 WAIT_LIMIT_S: Final = 5.0
@@ -38,11 +39,15 @@ WAIT_LIMIT_S: Final = 5.0
 
 
 class Measure(StrEnum):
-    """The time that a recovery goal limits: the pause in deciding or in intake, or a partition hand-over."""
+    """The time that a recovery goal limits: the pause in deciding or in intake, or a partition hand-over.
+
+    `RECOVERY` lasts from the end of the fault until no buyer waits longer than `WAIT_LIMIT_S` any more.
+    """
 
     DECIDING = "deciding"
     INTAKE = "intake"
     HAND_OVER = "hand-over"
+    RECOVERY = "recovery"
 
 
 @dataclass(slots=True)
@@ -61,6 +66,8 @@ class FaultContext:
     """The test host that network faults affect. `gather_leaders` chooses it."""
     slowdowns: ExitStack = field(default_factory=ExitStack)
     """The active CPU and disk slowdowns. Closing the stack ends them."""
+    evidence: list[str] = field(default_factory=list)
+    """What the fault itself has observed, for the report."""
 
     def busiest_decider(self) -> Node:
         """Return the process that decides most of the partitions under load."""
@@ -78,10 +85,11 @@ class FaultContext:
                 return node
         raise ClusterError(f"{kind.value} has no leader")
 
-    def busiest_broker(self) -> Node:
+    def busiest_broker(self, besides: Node | None = None) -> Node:
         """Return the broker that leads most of the partitions under load."""
         leaders = partition_leaders(self.cluster, self.partitions)
-        return max(self.cluster.plan.nodes_of(Kind.KAFKA), key=lambda node: leaders.count(node.number))
+        brokers = [node for node in self.cluster.plan.nodes_of(Kind.KAFKA) if node != besides]
+        return max(brokers, key=lambda node: leaders.count(node.number))
 
     def kill(self, *nodes: Node) -> None:
         """Kill nodes at once."""
@@ -110,10 +118,9 @@ class Fault:
     needs_ha: bool = False
     """Whether the fault needs the high-availability profile."""
     with_buyers: bool = False
-    """Whether to add buyers who pay and cancel.
-
-    This also lowers the rate of free registrations, which would otherwise pile up for minutes.
-    """
+    """Whether to add buyers who pay and cancel."""
+    load_factor: float = 1.0
+    """Lowers the load during a long fault, in which orders pile up for minutes."""
     recovers_only_when_healed: bool = False
     """Whether the cluster cannot fail over, and so recovers only when the fault ends."""
     is_total_outage: bool = False
@@ -185,6 +192,28 @@ def _end_slowdowns(context: FaultContext) -> None:
     context.slowdowns.close()
 
 
+def _starve(context: FaultContext) -> None:
+    cluster = context.cluster
+    brokers = cluster.plan.nodes_of(Kind.KAFKA)
+    before = latest_election(cluster.launcher, brokers)
+
+    def count_elections() -> None:
+        count = latest_election(cluster.launcher, brokers).epoch - before.epoch
+        context.evidence.append(f"Kafka began {count} elections during the fault")
+
+    context.slowdowns.enter_context(starved(cluster))
+    context.slowdowns.callback(count_elections)
+
+
+def _end_starvation(context: FaultContext) -> None:
+    """Also restart the nodes that have exited, as systemd does on a host."""
+    context.slowdowns.close()
+    cluster = context.cluster
+    exited = [node for node in cluster.plan.nodes if cluster.registry.find(node.name) is None]
+    context.evidence += [f"{node.name} exited, and was restarted" for node in exited]
+    cluster.start_in_order(exited)
+
+
 def _delay_host(context: FaultContext) -> None:
     context.cluster.delay(context.host, _PACKET_DELAY_MS)
 
@@ -195,6 +224,14 @@ def _kill_registration(context: FaultContext) -> None:
 
 def _kill_broker(context: FaultContext) -> None:
     context.kill(context.busiest_broker())
+
+
+def _kill_ordinary_broker(context: FaultContext) -> None:
+    context.kill(context.busiest_broker(besides=context.leader(Kind.KAFKA)))
+
+
+def _kill_controller(context: FaultContext) -> None:
+    context.kill(context.leader(Kind.KAFKA))
 
 
 def _kill_postmaster(context: FaultContext) -> None:
@@ -379,11 +416,31 @@ FAULTS: Final[tuple[Fault, ...]] = (
     ),
     Fault(
         "kafka-leader-kill",
-        "The Kafka leader is killed",
+        "The busiest Kafka broker is killed, whether or not it is the controller",
         Measure.INTAKE,
         goal_s=4.0,
         duration_s=10.0,
         inject=_kill_broker,
+        heal=_start_again,
+        needs_ha=True,
+    ),
+    Fault(
+        "kafka-broker-kill",
+        "An ordinary Kafka broker is killed",
+        Measure.INTAKE,
+        goal_s=4.0,
+        duration_s=10.0,
+        inject=_kill_ordinary_broker,
+        heal=_start_again,
+        needs_ha=True,
+    ),
+    Fault(
+        "kafka-controller-kill",
+        "Kafka's active controller is killed",
+        Measure.INTAKE,
+        goal_s=5.0,
+        duration_s=10.0,
+        inject=_kill_controller,
         heal=_start_again,
         needs_ha=True,
     ),
@@ -530,6 +587,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
         inject=_kill_processing,
         heal=_start_again,
         with_buyers=True,
+        load_factor=_LOAD_FACTOR_WITH_BUYERS,
         is_single=False,
     ),
     Fault(
@@ -541,6 +599,19 @@ FAULTS: Final[tuple[Fault, ...]] = (
         inject=_set_provider(is_down=True),
         heal=_set_provider(is_down=False),
         with_buyers=True,
+        load_factor=_LOAD_FACTOR_WITH_BUYERS,
+        recovers_only_when_healed=True,
+        is_single=False,
+    ),
+    Fault(
+        "cpu-starvation",
+        "All nodes are starved of CPU for two minutes, so that elections fail",
+        Measure.RECOVERY,
+        goal_s=60.0,
+        duration_s=120.0,
+        inject=_starve,
+        heal=_end_starvation,
+        load_factor=0.2,
         recovers_only_when_healed=True,
         is_single=False,
     ),

@@ -107,6 +107,12 @@ def wait_after_s(visits: Sequence[Visit], recovered_s: float) -> float:
     return max([recovered_s, *ends_s]) - recovered_s
 
 
+def slow_after_s(visits: Sequence[Visit], from_s: float, limit_s: float) -> float:
+    """Return how long after `from_s` the last person who waited longer than `limit_s` saw the ticket."""
+    ends_s = [visit.seen_ns / 1e9 for visit in visits if longest_wait_s([visit]) > limit_s]
+    return max([from_s, *ends_s]) - from_s
+
+
 def _waits(visit: Visit) -> list[tuple[float, float]]:
     """Return start and end of each wait. The time on the provider's page lies between two waits."""
     moments_s = [time_ns / 1e9 for time_ns in (visit.arrived_ns, *visit.provider_ns, visit.seen_ns)]

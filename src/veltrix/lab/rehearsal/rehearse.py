@@ -35,7 +35,14 @@ from veltrix.lab.rehearsal.cpu_pressure import CpuPressure
 from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME, WAIT_LIMIT_S, Fault, FaultContext, Measure
 from veltrix.lab.rehearsal.fencing import RehearsalTimeline, fencing_evidence
 from veltrix.lab.rehearsal.interruptions import StatusCallback, in_thread
-from veltrix.lab.rehearsal.journeys import browse, fit_rate, longest_wait_s, open_paid_event, wait_after_s
+from veltrix.lab.rehearsal.journeys import (
+    browse,
+    fit_rate,
+    longest_wait_s,
+    open_paid_event,
+    slow_after_s,
+    wait_after_s,
+)
 from veltrix.lab.rehearsal.measures import OffsetWatcher, acceptance_times, decision_times, longest_stall
 from veltrix.lab.rehearsal.report import CHECKS, MONEY_CHECK, NO_TICKET_CHECK, Result
 from veltrix.lab.rehearsal.stage import PATIENCE_S, Stage
@@ -50,8 +57,8 @@ _REQUEST_TIMEOUT_S: Final = 8.0
 _DECISION_WAIT_S: Final = 4
 _MAIL_TIMEOUT_S: Final = 120.0
 _CONNECTIONS_MIN: Final = 30
-_RATE_FACTOR_WITH_BUYERS: Final = 0.05
-"""The factor that reduces the load during long outages, in which `Buyers` test payments."""
+_NORMAL_SALE_S: Final = 15.0
+"""How long the load outlasts the goal of a `Measure.RECOVERY`, to show that sales are normal."""
 _BROWSER_SHARE: Final = 0.125
 _BROWSERS_MIN_PER_S: Final = 1.0
 """With fewer browsers, a fault of a few seconds might meet none."""
@@ -79,6 +86,13 @@ class Rehearsal:
 
     def scaled(self, factor: float) -> Rehearsal:
         return replace(self, rate_per_s=self.rate_per_s * factor, browsers_per_s=self.browsers_per_s * factor)
+
+    def adapted_to(self, fault: Fault) -> Rehearsal:
+        """Return the load for this fault."""
+        scaled = self.scaled(fault.load_factor)
+        if fault.measure is Measure.RECOVERY and fault.goal_s is not None:
+            return replace(scaled, cool_down_s=fault.goal_s + _NORMAL_SALE_S)
+        return scaled
 
     def browser_rates(self, fault: Fault) -> list[float]:
         """Return the rates of the browsers that order free tickets, and of those that pay."""
@@ -156,11 +170,11 @@ async def rehearse(
         report_status("early failover stays suspended" if fault.follows_failover else "arming early failover")
         await arm(cluster, keeps_suspension=fault.follows_failover)
     fault = replace(fault, duration_s=fault.duration_s * rehearsal.fault_duration_factor)
+    rehearsal = rehearsal.adapted_to(fault)
     buyers = None
     try:
         if fault.with_buyers:
             report_status("selling the first tickets")
-            rehearsal = rehearsal.scaled(_RATE_FACTOR_WITH_BUYERS)
             buyers = Buyers(stage.shop(fault.duration_s + PATIENCE_S), stage.provider)
             await buyers.prepare()
         with context.slowdowns:
@@ -378,6 +392,7 @@ def _evaluate(
             visits, timeline.healing_ended_s if fault.recovers_only_when_healed else recovered_s
         ),
         hand_over_s=hand_over_s,
+        recovery_s=slow_after_s(visits, timeline.healing_started_s, WAIT_LIMIT_S),
         deciding_s=max(decision_stalls).length_s,
         intake_s=max(intake_stalls).length_s,
         offsets_s=max(offset_stalls_s, default=0.0),
@@ -395,7 +410,7 @@ def _evaluate(
         audit=str(audit_report.get("verdict", "no verdict")),
         audit_reason=str(audit_report.get("reason", "")),
         victims=tuple(node.name for node in context.victims),
-        evidence=tuple(evidence),
+        evidence=(*context.evidence, *evidence),
         fenced=not violations,
         at_unix_s=time.time(),
     )

@@ -78,6 +78,8 @@ class Result:
     """The same pause as `deciding_s`, measured by the partitions' offsets."""
     hand_over_s: float = 0.0
     """The time from the fault to the last takeover of a partition."""
+    recovery_s: float = 0.0
+    """The time from removing the fault until buyers no longer waited long."""
     journeys: int = 0
     """The number of browser users, whose waits the next two fields measure."""
     longest_wait_s: float = 0.0
@@ -120,6 +122,8 @@ class Result:
         """The measured time that the fault's goal limits."""
         if self.measure == Measure.HAND_OVER:
             return self.hand_over_s
+        if self.measure == Measure.RECOVERY:
+            return self.recovery_s
         return self.intake_s if self.measure == Measure.INTAKE else self.deciding_s
 
     @property
@@ -138,7 +142,7 @@ class Result:
         times = {}
         if self.goal_s is not None:
             times[self.measure] = self.pause_s, self.goal_s
-        if not self.buyers:
+        if not self.buyers and self.measure != Measure.RECOVERY:  # a recovery includes catching up
             times["catching up"] = self.after_recovery_s, _AFTER_RECOVERY_GOAL_S
         return times
 
@@ -227,6 +231,8 @@ def print_result(result: Result, console: Console) -> None:
             f"; {result.journeys} browsers, {result.checks['error pages']} error pages, longest wait "
             f"{result.longest_wait_s:.1f} s, {result.after_recovery_s:.1f} s to catch up"
         )
+    if result.measure == Measure.RECOVERY:
+        text.append(f"; sales were normal {result.recovery_s:.0f} s after the fault")
     if result.cpu_pressure is not None:
         text.append(f"; processes waited for a core {result.cpu_pressure:.0%} of the time")
     if result.buyers:
