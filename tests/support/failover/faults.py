@@ -332,7 +332,7 @@ async def _lose_all_voters(bed: Testbed):
 
 
 async def lone_primary_restarts(bed: Testbed):
-    """The primary restarts without its standbys, and is lost before they return. The operator names one."""
+    """The primary restarts without its standbys, and then loses its disk. The operator names a successor."""
     bed.cluster.kill(bed.standbys)
     await _lose_all_voters(bed)
     await asyncio.to_thread(bed.cluster.stop, [bed.primary])
@@ -341,6 +341,7 @@ async def lone_primary_restarts(bed: Testbed):
     await bed.state_when(lambda state: any(member.role == "primary" for member in state.members.values()))
     await bed.next_commit(timeout_s=5)
     await kill(bed)
+    shutil.rmtree(bed.directory(bed.primary) / "data")
     await bed.start(bed.standbys)
     await bed.state_when(
         lambda state: not state.leader and sum(member.is_running for member in state.members.values()) == 2
