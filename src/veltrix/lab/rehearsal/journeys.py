@@ -45,8 +45,13 @@ async def browse(
     event: str | None,
     progress: ProgressListener | None = None,
     admit: Callable[[Visit], bool] | None = None,
+    *,
+    standstill_s: float = 0.0,
 ) -> BrowserReport:
-    """Let people order through the load balancer, for `event` or a new free one. Nobody reloads a page."""
+    """Let people order through the load balancer, for `event` or a new free one. Nobody reloads a page.
+
+    `standstill_s` is a time in which no process can respond, and extends the browsers' timeout.
+    """
     url = f"{stage.url}/e/{event}" if event else stage.url
     load = replace(
         load,
@@ -54,7 +59,7 @@ async def browse(
         other_urls=(),
         capacity=_CAPACITY,
         mix=SINGLES_ONLY,
-        timeout_s=_BROWSER_TIMEOUT_S,
+        timeout_s=_BROWSER_TIMEOUT_S + standstill_s,
         gaps=Gaps.UNIFORM,  # exponential gaps are often long enough to hide a failover
     )
     async with paying(stage) as pay:

@@ -259,8 +259,13 @@ async def _start_loads(
     loads = [
         asyncio.create_task(execute(options, started)) for options in _load_options(stage, fault, rehearsal)
     ]
+    standstill_s = fault.duration_s if fault.measure is Measure.RECOVERY else 0.0
     browser_loads = [
-        asyncio.create_task(browse(stage, next(_load_options(stage, fault, browsers)), event, started))
+        asyncio.create_task(
+            browse(
+                stage, next(_load_options(stage, fault, browsers)), event, started, standstill_s=standstill_s
+            )
+        )
         for browsers, event in zip(browser_rehearsals, events, strict=True)
     ]
     return loads, browser_loads
