@@ -36,6 +36,7 @@ from veltrix.app.saved_settings import SavedSettings
 from veltrix.app.telemetry import tracer_of
 from veltrix.config import Config, Secret
 from veltrix.domain import limits
+from veltrix.domain.backoff import Backoff
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import generation_of
 from veltrix.observability.diagnosis import CHECK_EXPLANATIONS, Diagnosis, diagnosis_from_error
@@ -143,7 +144,7 @@ class StartupWait:
 
     async def get(self, engine: str, attempt: Callable[[], Awaitable[T]]) -> T:
         """Retry `attempt` until it succeeds, and return its result. Raises `Unavailable` on time-out."""
-        retry_s = _RETRY_MIN_S
+        backoff = Backoff(_RETRY_MIN_S, _RETRY_MAX_S)
         logged = ""
         while True:
             try:
@@ -156,11 +157,10 @@ class StartupWait:
                         f"{engine} was not reachable within {self.wait_s:g} s "
                         f"(operations.start_wait): {error}"
                     ) from error
-                if logged != str(error) or retry_s == _RETRY_MAX_S:
+                if logged != str(error) or backoff.is_at_max:
                     logged = str(error)
                     _log.warning("waiting_for_engine", engine=engine, left_s=round(left_s), error=logged)
-                await asyncio.sleep(min(retry_s, max(left_s, 0.01)))
-                retry_s = min(retry_s * 2, _RETRY_MAX_S)
+                await asyncio.sleep(min(backoff.next_delay_s(), max(left_s, 0.01)))
             else:
                 self.waiting = None
                 return result

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from veltrix.domain import limits
+from veltrix.domain.backoff import backoff_delay_s
 
 
 class TargetState(StrEnum):
@@ -85,8 +86,8 @@ def after_failure(
         return replace(target, failures=failures)  # an attempt that began before the breaker opened
     if give_up_s is not None and target.opened and now_ms - target.since_ms >= give_up_s * 1000:
         return disable_target(target, now_ms, f"it has failed for too long; the last time: {reason}")
-    # The pause doubles each time the breaker opens. The exponent is capped to avoid an overflow.
-    pause_s = min(limits.BREAKER_PAUSE_S * 2.0 ** min(target.opened, 16), pause_max_s)
+    # The pause doubles each time the breaker opens.
+    pause_s = backoff_delay_s(limits.BREAKER_PAUSE_S, pause_max_s, target.opened)
     return replace(
         target,
         state=TargetState.OPEN,

@@ -19,6 +19,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any, ClassVar, Final, TextIO
 
+from veltrix.domain.backoff import Backoff
 from veltrix.observability.sink import Fields, Sink
 
 DEBUG: Final = 10
@@ -26,9 +27,6 @@ INFO: Final = 20
 WARNING: Final = 30
 ERROR: Final = 40
 LEVELS: Final = {"debug": DEBUG, "info": INFO, "warning": WARNING, "error": ERROR}
-
-_MAX_DOUBLINGS: Final = 16
-"""The maximum number of times that a backoff delay is doubled."""
 
 
 _bound: ContextVar[Mapping[str, Any] | None] = ContextVar("veltrix_log_fields", default=None)
@@ -83,9 +81,9 @@ class Logger:
             fields.setdefault("exc_info", True)
             self._write(ERROR, message, fields)
 
-    def backoff(self, message: str, /, min_delay_s: float, max_delay_s: float) -> Backoff:
+    def backoff(self, message: str, /, min_delay_s: float, max_delay_s: float) -> LoggedBackoff:
         """Return an exponential backoff that logs failures as `message`."""
-        return Backoff(self, message, min_delay_s, max_delay_s)
+        return LoggedBackoff(self, message, Backoff(min_delay_s, max_delay_s))
 
     def enabled(self, level: int) -> bool:
         """Whether a level is logged; use it before computing expensive fields."""
@@ -98,30 +96,29 @@ class Logger:
         _State.sink(level, entry)
 
 
-class Backoff:
+class LoggedBackoff:
     """Exponential backoff with logging: the first failure is a warning, and further ones are debug lines."""
 
-    __slots__ = ("_log", "_max_delay_s", "_message", "_min_delay_s", "_tries")
+    __slots__ = ("_backoff", "_log", "_message", "_tries")
 
-    def __init__(self, log: Logger, message: str, min_delay_s: float, max_delay_s: float) -> None:
+    def __init__(self, log: Logger, message: str, backoff: Backoff) -> None:
         self._log = log
         self._message = message
-        self._min_delay_s = min_delay_s
-        self._max_delay_s = max_delay_s
+        self._backoff = backoff
         self._tries = 0
 
     def record_failure(self, error: Exception, **fields: Any) -> float:
         """Log a failure and return the delay before the next attempt, which doubles each time."""
         log = self._log.debug if self._tries else self._log.warning
         log(self._message, error=str(error), **fields)
-        wait_s = self._min_delay_s * (1 << min(self._tries, _MAX_DOUBLINGS))
         self._tries += 1
-        return min(wait_s, self._max_delay_s)
+        return self._backoff.next_delay_s()
 
     def record_success(self) -> None:
         """Reset the delay, and log the recovery if there were failures."""
         if self._tries:
             self._log.info("works_again", after=self._message, tries=self._tries)
+            self._backoff.reset()
             self._tries = 0
 
 

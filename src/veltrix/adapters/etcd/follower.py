@@ -21,6 +21,7 @@ from typing import Final
 from veltrix.adapters.etcd import rpc_pb2 as rpc
 from veltrix.adapters.etcd.client import Entry, EtcdClient, Listing, prefix_end
 from veltrix.adapters.etcd.transport import StaleLogin, Stream, is_stale_login
+from veltrix.domain.backoff import Backoff
 from veltrix.ports.errors import PortError, Unavailable
 
 _log = logging.getLogger(__name__)
@@ -85,7 +86,7 @@ class Follower:
             self._thread.join(_JOIN_TIMEOUT_S)
 
     def _run(self) -> None:
-        delay_s = _RETRY_MIN_S
+        backoff = Backoff(_RETRY_MIN_S, _RETRY_MAX_S)
         while not self._closing.is_set():
             began_s = time.monotonic()
             try:
@@ -96,9 +97,8 @@ class Follower:
             except Exception:
                 _log.exception("following %s failed", self._prefix)
             if time.monotonic() - began_s > _SILENCE_MAX_S:
-                delay_s = _RETRY_MIN_S
-            self._closing.wait(delay_s)
-            delay_s = min(delay_s * 2, _RETRY_MAX_S)
+                backoff.reset()
+            self._closing.wait(backoff.next_delay_s())
 
     def _watch(self) -> None:
         ended = threading.Event()

@@ -42,8 +42,7 @@ POSTGRES_ANSWER_FRESH_S: Final = 1.0  # readiness probes send no query for so lo
 T = TypeVar("T")
 Work = Callable[[Connection], Awaitable[T]]
 
-BACKOFF_MIN_S: Final = 0.05
-BACKOFF_MAX_S: Final = 0.1
+_SEARCH_PAUSE_MAX_S: Final = 0.1
 """Longest pause between two searches for the primary. Each search lasts `connect_timeout_s`."""
 SLOW_CALL_S: Final = 0.25
 """After a call this slow, its connection plans all queries again.
@@ -398,8 +397,7 @@ class Postgres:
     async def _search_primary(self) -> Link:
         """Search for the primary. After failures it pauses first, for a random time."""
         if self._consecutive_failures:
-            pause_s = min(BACKOFF_MAX_S, BACKOFF_MIN_S * 2.0 ** min(self._consecutive_failures, 10))
-            await asyncio.sleep(pause_s * random.uniform(0.5, 1.0))  # noqa: S311 - jitter needs no secure randomness
+            await asyncio.sleep(_SEARCH_PAUSE_MAX_S * random.uniform(0.5, 1.0))  # noqa: S311 - jitter needs no secure randomness
         try:
             link = await search_primary(self._logins, self._addresses, self._watch.recency)
         except Unavailable as error:

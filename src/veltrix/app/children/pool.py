@@ -15,6 +15,7 @@ import msgspec
 from veltrix.app.children.link import Handler, Link
 from veltrix.app.process import child_environment
 from veltrix.domain import limits
+from veltrix.domain.backoff import backoff_delay_s
 from veltrix.observability.merged import Values
 from veltrix.ports.errors import Unavailable
 
@@ -135,7 +136,7 @@ class ChildPool:
             # Give up only if no child of this pool has ever become ready.
             if failures >= _PROCESS_STARTS_MAX and not self._ready.is_set():
                 return
-            await asyncio.sleep(min(limits.BACKOFF_MAX_S, limits.BACKOFF_MIN_S * 2 ** min(failures, 16)))
+            await asyncio.sleep(backoff_delay_s(limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S, failures))
 
     async def _launch(self) -> Child:
         kind = self._kind

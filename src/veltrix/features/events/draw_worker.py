@@ -12,10 +12,11 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from veltrix.domain import limits
+from veltrix.domain.backoff import Backoff
 from veltrix.domain.commands import (
     KIND_OF,
     Actor,
@@ -61,7 +62,7 @@ class _PendingDraw:
 
     event: Event
     next_try_ms: int
-    retry_delay_s: float = limits.DRAW_RETRY_S
+    backoff: Backoff = field(default_factory=lambda: Backoff(limits.DRAW_RETRY_S, limits.DRAW_RETRY_MAX_S))
     awaits_organizer: bool = False
     """Whether the draw is paused after a restore from backup."""
 
@@ -173,13 +174,12 @@ class DrawWorker:
             if self._pending.get(event_id) is pending and not pending.awaits_organizer:
                 await self._submit(cached, await self._next_command(cached, pending.event))
         except (PortError, Problem) as error:
-            if pending.retry_delay_s >= limits.DRAW_RETRY_MAX_S:  # short relay delays are normal
+            if pending.backoff.is_at_max:  # short relay delays are normal
                 _log.warning("draw_waits", event=event_id, error=str(error))
         except Exception:  # a bug; other draws must go on
             _log.exception("draw_failed", event=event_id)
         finally:
-            pending.next_try_ms = self._clock.now_ms() + round(pending.retry_delay_s * 1000)
-            pending.retry_delay_s = min(2 * pending.retry_delay_s, limits.DRAW_RETRY_MAX_S)
+            pending.next_try_ms = self._clock.now_ms() + round(pending.backoff.next_delay_s() * 1000)
             self._events_in_progress.discard(event_id)
             self._wakeup.set()
 

@@ -20,6 +20,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
+from veltrix.domain.backoff import backoff_delay_s
 from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.orders.groups import group_start_indexes
@@ -66,6 +67,7 @@ _log = get_logger("registration")
 
 _RETRY_MAX_S: Final = 8.0
 _RETRY_S: Final = 0.5
+_RETRIES_MAX: Final = 5
 _BATCH_SIZE: Final = 100
 """The number of rows that are validated between two pauses for other requests."""
 # Searches for duplicates are started in groups of this size, one group ahead of the current row.
@@ -575,7 +577,7 @@ class ImportRun:
 
     async def _submit(self, envelope: Envelope) -> DecidedCommand | QueuedCommand:
         """Submit a command and wait for its decision, retrying with exponential backoff after a 503."""
-        delay_s = _RETRY_S
+        retries = 0
         while True:
             if self._state.stopping:
                 raise Problem("stopping")
@@ -587,10 +589,10 @@ class ImportRun:
                     self._http_request.trace,
                 )
             except Problem as problem:
-                if problem.status != 503 or delay_s > _RETRY_MAX_S:
+                if problem.status != 503 or retries == _RETRIES_MAX:
                     raise
-            await asyncio.sleep(delay_s)
-            delay_s *= 2
+            await asyncio.sleep(backoff_delay_s(_RETRY_S, _RETRY_MAX_S, retries))
+            retries += 1
 
     async def _simulate_row(self, dry_run: DryRun, row: _ValidatedRow) -> RowReport:
         assert row.identity and row.body, "a row without a problem is complete"

@@ -20,6 +20,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, Generic, NamedTuple, TypeVar
 
 from veltrix.domain import limits
+from veltrix.domain.backoff import backoff_delay_s
 from veltrix.foundation.jobs.due_times import DueTimes
 from veltrix.foundation.jobs.stalls import Stalls, WorkKind
 from veltrix.foundation.records.store import Record, RecordStore
@@ -38,7 +39,6 @@ _RETRY_OFFER_EVERY: Final = 8
 _RETRY_OFFERS_MAX: Final = 100  # the most offers that one process has open at a time
 _T = TypeVar("_T")
 _Step = Callable[[Record[_T]], Awaitable[Record[_T] | None]]
-_DOUBLINGS_MAX: Final = 16
 INTERNAL: Final = "internal"
 """The problem code of an unexpected exception."""
 _LEGACY_LOG_MESSAGES: Final = {
@@ -149,7 +149,7 @@ class Retries:
             else:
                 _log.exception(_message("work_failed", kind), kind=kind, id=work.id, failures=failures)
         longest_s = limits.RETRY_OUTAGE_MAX_S if is_outage(error) else limits.RETRY_MAX_S
-        pause_s: float = min(limits.RETRY_MIN_S * 2.0 ** min(failures - 1, _DOUBLINGS_MAX), longest_s)
+        pause_s = backoff_delay_s(limits.RETRY_MIN_S, longest_s, failures - 1)
         jitter = 1 - self._entropy.token(1)[0] / 512  # a random byte gives a factor between 0.5 and 1
         retry_ms = self.clock.now_ms() + round(pause_s * jitter * 1000)
         if is_outage(error) and failures % _RETRY_OFFER_EVERY == 0:

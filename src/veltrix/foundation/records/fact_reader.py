@@ -20,7 +20,7 @@ from typing import Final, Generic, TypeVar
 
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
-from veltrix.observability.logging import Backoff
+from veltrix.observability.logging import LoggedBackoff
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.journal import Cursor
 from veltrix.ports.ledger import PartitionHead
@@ -118,7 +118,7 @@ class FactReader(ABC, Generic[_Subject]):
         partitions: int,
         subject_of: Callable[[NumberedFact], _Subject | None],
         delay_s: float,
-        failure_log: Backoff,
+        failure_log: LoggedBackoff,
     ) -> None:
         self._queries = queries
         self._clock = clock

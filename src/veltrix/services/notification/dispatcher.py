@@ -20,6 +20,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from veltrix.domain import limits
+from veltrix.domain.backoff import Backoff
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import OFF, Tracer
 from veltrix.ports.errors import PortError
@@ -107,8 +108,8 @@ class Dispatcher:
     _claim_now: bool = True
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
     _stopping: bool = False
-    _pause_s: float = 0.0
-    """The current pause between claims, which doubles while messages cannot be prepared."""
+    _pauses: Backoff = field(default_factory=lambda: Backoff(limits.BACKOFF_MAX_S, NOTICE_APART_MAX_S))
+    """The pauses between claims while messages cannot be prepared."""
     _paused_until_s: float = 0.0
 
     def __post_init__(self) -> None:
@@ -227,7 +228,7 @@ class Dispatcher:
         try:
             if claimed:
                 await self._start_batch(claimed, claimed_s + lease_s * _USABLE_LEASE_FRACTION)
-                self._pause_s = 0.0
+                self._pauses.reset()
             await self._gauges.update(now_ms, self.breakers)
         finally:
             # After an error above, some claims were neither started nor finished.
@@ -272,8 +273,7 @@ class Dispatcher:
         for claim in claimed:
             self._requeue(claim, "it could not be prepared", wait_ms=0)
         if claimed:
-            self._pause_s = min(NOTICE_APART_MAX_S, max(limits.BACKOFF_MAX_S, 2 * self._pause_s))
-            self._paused_until_s = self.clock.monotonic_s() + self._pause_s
+            self._paused_until_s = self.clock.monotonic_s() + self._pauses.next_delay_s()
 
     def _capacity(self) -> tuple[int, int]:
         """Return how many relayed mails and how many external notices may be claimed.

@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Protocol, TypeVar
 
 from veltrix.domain import limits
+from veltrix.domain.backoff import Backoff
 from veltrix.domain.decider import RulesUnknown
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.observability.diagnosis import Diagnosis, by_partition
@@ -211,7 +212,7 @@ class ProcessingService:
 
         Back off after errors, and stop if an operator is needed.
         """
-        delay_s = limits.BACKOFF_MIN_S
+        backoff = Backoff(limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
         while not self._stopping.is_set():
             started_s = self.clock.monotonic_s()
             grant: Grant | None = None
@@ -255,10 +256,9 @@ class ProcessingService:
                     with suppress(PortError):  # a grant that cannot be released expires
                         await self.coordinator.release(grant)
             if self.clock.monotonic_s() - started_s > limits.BACKOFF_MAX_S:
-                delay_s = limits.BACKOFF_MIN_S  # the attempt lasted, so this is not a tight failure loop
-            await self._unless_stopping(asyncio.sleep(delay_s))
-            max_delay_s = limits.BACKOFF_OWNED_S if partition in self._unavailable else limits.BACKOFF_MAX_S
-            delay_s = min(delay_s * 2, max_delay_s)
+                backoff.reset()  # the attempt lasted, so this is not a tight failure loop
+            backoff.max_s = limits.BACKOFF_OWNED_S if partition in self._unavailable else limits.BACKOFF_MAX_S
+            await self._unless_stopping(asyncio.sleep(backoff.next_delay_s()))
 
     async def _campaign(self, partition: int) -> Grant:
         """Wait for a grant of the partition.
@@ -310,7 +310,7 @@ class ProcessingService:
         Releasing it at once would pass the partition around between processes that cannot use them either. If
         only this process is cut off, others can try after `limits.KEEP_GRANT_S`.
         """
-        delay_s = limits.BACKOFF_MIN_S
+        backoff = Backoff(limits.BACKOFF_MIN_S, limits.BACKOFF_OWNED_S)
         interrupted_s: float | None = None
         granted_s = self.clock.monotonic_s()
         if self._lag_watch is not None:
@@ -326,7 +326,8 @@ class ProcessingService:
                 # Time alone proves nothing: an attempt may take long because no server answers.
                 had_recovered = self._has_taken(partition) and now_s - started_s > limits.BACKOFF_MAX_S
                 if interrupted_s is None or had_recovered:
-                    interrupted_s, delay_s = now_s, limits.BACKOFF_MIN_S
+                    interrupted_s = now_s
+                    backoff.reset()
                 if now_s - interrupted_s > limits.KEEP_GRANT_S:
                     raise
                 self._log_interruption(partition, error, self._standstill.record_failure(partition, error))
@@ -334,8 +335,7 @@ class ProcessingService:
                 sometimes("processing.kept_grant")
             else:
                 return
-            await self._unless_stopping(asyncio.sleep(delay_s))
-            delay_s = min(delay_s * 2, limits.BACKOFF_OWNED_S)
+            await self._unless_stopping(asyncio.sleep(backoff.next_delay_s()))
 
     def _log_interruption(self, partition: int, error: PortError, is_first_failure: bool) -> None:
         """Warn only of the first failure since the last progress, as there are several attempts a second."""

@@ -58,7 +58,7 @@ MUTANTS = (
     ),
     _mutant(
         "retries do not back off",
-        Patch("veltrix.foundation.jobs.due_work", "2.0 ** min(failures - 1, _DOUBLINGS_MAX)", "1"),
+        Patch("veltrix.foundation.jobs.due_work", "longest_s, failures - 1", "longest_s, 0"),
         breaks="an outage causes a bounded load",
         disaster="provider_outage",
         complaint="no backoff",

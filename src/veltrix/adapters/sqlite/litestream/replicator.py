@@ -25,6 +25,7 @@ from veltrix.adapters.sqlite.litestream.storage import DirectoryStorage
 from veltrix.adapters.sqlite.litestream.trial import remove_trial_copy, run_trial_restore
 from veltrix.adapters.sqlite.uploaded_files import FILES, stored_names
 from veltrix.domain import limits
+from veltrix.domain.backoff import Backoff
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 
 REPLICA_RETRY_S: Final = 3.0
@@ -93,15 +94,14 @@ class Replicator:
 
     def _run(self) -> None:
         """Run one session after the other, with a pause after each failure, until stopped or superseded."""
-        backoff_s = REPLICA_RETRY_S
+        backoff = Backoff(REPLICA_RETRY_S, _REPLICA_RETRY_MAX_S)
         while not self._stopping.is_set():
             began_s = time.monotonic()
             pause_s = REPLICA_RETRY_S
             try:
                 session = self._next_session()
                 # Failing sessions back off, because each of them uploads a full copy.
-                pause_s = backoff_s
-                backoff_s = min(2 * backoff_s, _REPLICA_RETRY_MAX_S)
+                pause_s = backoff.next_delay_s()
                 with ExitStack() as stack:
                     self._replicate(_Uploader(self._replica, session, stack))
             except Superseded as superseded:
@@ -114,7 +114,8 @@ class Replicator:
             self.first_round_done.set()
             has_run_long = time.monotonic() - began_s > _REPLICA_RETRY_MAX_S
             if has_run_long:
-                pause_s = backoff_s = REPLICA_RETRY_S
+                pause_s = REPLICA_RETRY_S
+                backoff.reset()
             self._stopping.wait(pause_s)
 
     def _next_session(self) -> Session:
