@@ -6,12 +6,14 @@ of etcd silently omit a deletion when they were compacted at exactly that revisi
 19179), and a restored etcd would wait silently for revisions that are far away. A listing costs only one
 read.
 
-A silent watch is asked for its progress every second, and replaced if it does not answer.
+A watch is replaced if its connection falls silent. The renewals of the process's lease usually use the same
+connection, and serve as the heartbeat. Without them, the watch is asked for its progress every second.
 """
 
 from __future__ import annotations
 
 import logging
+import math
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -28,6 +30,8 @@ _log = logging.getLogger(__name__)
 
 _PROGRESS_INTERVAL_S: Final = 1.0
 _SILENCE_MAX_S: Final = 3.0
+_SHARED_HEARTBEAT_MAX_S: Final = 10.0
+"""How long answers to other calls vouch for a silent watch. After that, the watch itself must answer."""
 _RETRY_MIN_S: Final = 0.05
 _RETRY_MAX_S: Final = 0.5
 _JOIN_TIMEOUT_S: Final = 5.0
@@ -136,7 +140,7 @@ class Follower:
             self._on_changes([Change(event) for event in response.events])
 
     def _requests(self, ended: threading.Event) -> Iterator[rpc.WatchRequest]:
-        """Yield the watch request, then a progress request every second.
+        """Yield the watch request, then a progress request for each second without a heartbeat.
 
         gRPC iterates this in its own thread, which therefore also detects when etcd stops responding.
         """
@@ -145,7 +149,15 @@ class Follower:
             create_request=rpc.WatchCreateRequest(key=key, range_end=prefix_end(self._prefix))
         )
         while not ended.wait(_PROGRESS_INTERVAL_S) and not self._closing.is_set():
-            if time.monotonic() - self._last_response_s > _SILENCE_MAX_S:
+            now_s, heartbeat_s = time.monotonic(), self._last_heartbeat_s()
+            if now_s - max(heartbeat_s, self._last_response_s) > _SILENCE_MAX_S:
                 self.relist()
                 return
-            yield rpc.WatchRequest(progress_request=rpc.WatchProgressRequest())
+            if now_s - heartbeat_s > _PROGRESS_INTERVAL_S:
+                yield rpc.WatchRequest(progress_request=rpc.WatchProgressRequest())
+
+    def _last_heartbeat_s(self) -> float:
+        """Return when another call last vouched for the watch's connection."""
+        if (stream := self._stream) is None:
+            return -math.inf
+        return min(stream.endpoint.answered_s, self._last_response_s + _SHARED_HEARTBEAT_MAX_S)

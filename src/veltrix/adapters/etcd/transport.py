@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+import time
 from collections.abc import Callable, Iterator
 from typing import Any, Final, Generic, NoReturn, TypeVar, cast
 
@@ -71,6 +73,8 @@ class Endpoint:
 
     def __init__(self, address: str, credentials: grpc.ChannelCredentials | None) -> None:
         self.address = address
+        self.answered_s = -math.inf
+        """When a unary call last succeeded, by the monotonic clock."""
         self._channel = (
             grpc.insecure_channel(address, _OPTIONS)
             if credentials is None
@@ -89,11 +93,13 @@ class Endpoint:
     ) -> ResponseT:
         """Make a unary call. Raises the errors of `translate`."""
         try:
-            return cast(ResponseT, self._callable(method)(request, timeout=timeout_s, metadata=metadata))
+            response: ResponseT = self._callable(method)(request, timeout=timeout_s, metadata=metadata)
         except grpc.RpcError as error:
             translate(error, self.address, repeatable=repeatable)
         except ValueError as error:  # gRPC raises this once the channel is closed
             raise NoResponse(f"{self.address}: {error}") from error
+        self.answered_s = time.monotonic()
+        return response
 
     def stream(
         self, method: Method[ResponseT], requests: Iterator[Message], metadata: Metadata

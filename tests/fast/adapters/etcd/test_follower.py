@@ -1,9 +1,8 @@
-"""Tests that the `Follower`, which watches a key prefix in etcd, requests a new login when etcd cancels
-the watch with an authentication error.
-"""
+"""Tests how the `Follower`, which watches a key prefix in etcd, notices and reports a broken watch."""
 
 from __future__ import annotations
 
+import math
 import threading
 from collections.abc import Iterator
 from types import SimpleNamespace
@@ -12,6 +11,7 @@ from typing import Any, cast
 import pytest
 
 from tests.support.clock import HANG_TIMEOUT_S
+from veltrix.adapters.etcd import follower as following
 from veltrix.adapters.etcd import rpc_pb2 as rpc
 from veltrix.adapters.etcd.client import EtcdClient
 from veltrix.adapters.etcd.follower import Follower
@@ -67,3 +67,51 @@ def test_cancelled_watch_triggers_new_login_only_for_auth_errors(reason: str, st
     finally:
         follower.close()
     assert client.login_is_stale is stale
+
+
+def idle_minute(monkeypatch, *, renewals_end_s: float, responses_end_s: float) -> tuple[int, float | None]:
+    """Return the number of a watch's progress requests, and the time at which it was replaced.
+
+    Lease renewals and progress requests are answered until the given times.
+    """
+    now_s, replaced_s = 0.0, None
+    endpoint = SimpleNamespace(answered_s=-math.inf)
+
+    def wait(seconds: float) -> bool:
+        nonlocal now_s
+        now_s += seconds
+        endpoint.answered_s = min(now_s, renewals_end_s)
+        return now_s > 60
+
+    def cancel() -> None:
+        nonlocal replaced_s
+        replaced_s = now_s
+
+    monkeypatch.setattr(following, "time", SimpleNamespace(monotonic=lambda: now_s))
+    follower = Follower(cast(EtcdClient, None), "/veltrix/", lambda _: None, lambda _: None)
+    follower._stream = SimpleNamespace(endpoint=endpoint, cancel=cancel)
+    progress_requests = 0
+    for request in follower._requests(SimpleNamespace(wait=wait)):
+        progress_requests += request.HasField("progress_request")
+        if now_s <= responses_end_s:
+            follower._last_response_s = now_s
+    return progress_requests, replaced_s
+
+
+@pytest.mark.parametrize(("renewals_end_s", "requests"), [(math.inf, 5), (-math.inf, 60)])
+def test_lease_renewals_replace_most_progress_requests(monkeypatch, renewals_end_s, requests):
+    assert idle_minute(monkeypatch, renewals_end_s=renewals_end_s, responses_end_s=math.inf) == (
+        requests,
+        None,
+    )
+
+
+@pytest.mark.parametrize("renewals_end_s", [20, -math.inf])
+def test_silent_connection_is_noticed_equally_soon_with_or_without_a_lease(monkeypatch, renewals_end_s):
+    _, replaced_s = idle_minute(monkeypatch, renewals_end_s=renewals_end_s, responses_end_s=20)
+    assert replaced_s == 24
+
+
+def test_silent_watch_is_replaced_although_its_connection_works(monkeypatch):
+    _, replaced_s = idle_minute(monkeypatch, renewals_end_s=math.inf, responses_end_s=0)
+    assert replaced_s == 14
