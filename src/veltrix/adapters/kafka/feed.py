@@ -22,7 +22,7 @@ from veltrix.adapters.kafka.errors import is_consumer_group_error
 from veltrix.adapters.kafka.published_facts import LastFactFinder
 from veltrix.adapters.kafka.settings import KafkaSettings, durable_producer_config, tailing_consumer_config
 from veltrix.adapters.kafka.statistics import statistics_callback
-from veltrix.adapters.kafka.threads import PolledConsumer, PolledProducer
+from veltrix.adapters.kafka.threads import TAILING_POLL_S, PolledConsumer, PolledProducer
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
@@ -182,6 +182,7 @@ class KafkaFeed:
             self._receive,
             lambda error: None,
             statistics_callback(self._settings.meters, "facts-follow"),
+            poll_s=TAILING_POLL_S,
         )
         self._consumer = consumer
         await self._assign(consumer, ends)

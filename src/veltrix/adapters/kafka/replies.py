@@ -23,7 +23,7 @@ from veltrix.adapters.kafka.settings import (
     tailing_consumer_config,
 )
 from veltrix.adapters.kafka.statistics import statistics_callback
-from veltrix.adapters.kafka.threads import PolledConsumer, PolledProducer
+from veltrix.adapters.kafka.threads import TAILING_POLL_S, PolledConsumer, PolledProducer
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.ports.errors import Mismatch, Unavailable
 from veltrix.ports.feed import Reply
@@ -109,6 +109,7 @@ class KafkaReplies:
             self._dispatch,
             lambda error: None,
             statistics_callback(self._settings.meters, "replies-listen"),
+            poll_s=TAILING_POLL_S,
         )
         self._consumer = consumer
         positions = [TopicPartition(self._topic, slot, offset)]

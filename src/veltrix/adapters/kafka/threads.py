@@ -52,11 +52,14 @@ class _RateLimitFilter(logging.Filter):
 
 _librdkafka.addFilter(_RateLimitFilter())
 
-POLL_S: Final = 0.1
+_PRODUCER_POLL_S: Final = 0.1
 """Longest wait of a producer's thread in C, and so the time that closing takes."""
-CONSUMER_POLL_S: Final = 0.05
+_CONSUMER_POLL_S: Final = 0.05
 """Longest wait of a consumer's thread in C, and so the time that an assignment takes without messages."""
+TAILING_POLL_S: Final = 0.2
+"""The same for a consumer that keeps its partitions. The library wakes this often even in a longer wait."""
 _IDLE_POLL_S: Final = 1.0
+"""How often a client that expects no messages is polled, because librdkafka's reports would pile up."""
 BURST_MAX: Final = 5_000
 _PENDING_BURSTS_MAX: Final = 4
 _LEADER_DISCOVERY_S: Final = 10.0
@@ -68,7 +71,7 @@ T = TypeVar("T")
 
 
 class PolledProducer(Generic[T]):
-    """A Kafka producer and the thread that polls it.
+    """A Kafka producer and the thread that polls it while messages are in flight.
 
     Delivery callbacks append to `delivered`, and that list is passed to `on_delivered` on the event loop.
     `on_fatal` is called on the event loop when the producer must be replaced: after a fatal error, or when
@@ -88,48 +91,64 @@ class PolledProducer(Generic[T]):
         self._on_fatal = on_fatal
         self._created_s = self._loop.time()
         self._stopping = False
+        self._busy = threading.Event()
         self._producer: Producer | None = Producer(
             config | _statistics_config(self._loop, report_statistics), logger=_librdkafka
         )
-        self.produce: Callable[..., None] = self._producer.produce
+        self._produce: Callable[..., None] = self._producer.produce
         self._ended = self._loop.create_future()
         self._thread = threading.Thread(target=self._run, name="kafka-producer", daemon=True)
         self._thread.start()
 
+    def produce(self, *arguments: Any, **options: Any) -> None:
+        """Call `Producer.produce`, and wake the thread, which gets the outcome or a fatal error."""
+        try:
+            self._produce(*arguments, **options)
+        finally:
+            if not self._busy.is_set():
+                self._busy.set()
+
     async def close(self) -> None:
         """Abandon the messages in flight, and wait until their callbacks got an error. Safe to call twice."""
-        self._stopping = True
+        self.retire()
         await asyncio.shield(self._ended)
 
     def retire(self) -> None:
         """Abandon the messages in flight and stop the thread, without waiting for it."""
         self._stopping = True
+        self._busy.set()
 
     def _run(self) -> None:
         producer, self._producer = self._producer, None
         assert producer is not None
         try:
             while not self._stopping:
-                self._poll(producer)
+                is_busy = self._busy.wait(_IDLE_POLL_S)
+                callbacks = self._poll(producer, _PRODUCER_POLL_S if is_busy and not self._stopping else 0)
                 self._flush_delivered()
+                if not callbacks:
+                    self._busy.clear()  # before counting, so that no new message is missed
+                    if len(producer):
+                        self._busy.set()
             producer.purge()
             while len(producer):
-                self._poll(producer)
+                self._poll(producer, _PRODUCER_POLL_S)
             self._flush_delivered()
         except Exception:  # a bug; its appends end by their deadline
             _log.exception("the thread of a Kafka producer ended")
         finally:
             # Drop the last references, so that the client is destroyed here and not in the event loop.
-            del (producer, self.produce)
+            del (producer, self._produce)
             _call_on_loop(self._loop, _resolve, self._ended)
 
-    def _poll(self, producer: Producer) -> None:
-        """Run callbacks. A fatal error is raised here once; callbacks continue after it."""
+    def _poll(self, producer: Producer, wait_s: float) -> int:
+        """Run callbacks, and count them. A fatal error is raised here once; callbacks continue after it."""
         try:
-            producer.poll(POLL_S)
+            return producer.poll(wait_s)
         except KafkaException as exception:
             _log.error("the Kafka producer failed and is replaced: %s", error_of(exception).str())
             _call_on_loop(self._loop, self._on_fatal, self)
+            return 0
 
     def _flush_delivered(self) -> None:
         if self.delivered:
@@ -173,8 +192,10 @@ class PolledConsumer(Generic[T]):
         on_brokers_down: Callable[[KafkaError], None],
         report_statistics: StatisticsCallback | None = None,
         on_replaced: Callable[[], None] = lambda: None,
+        poll_s: float = _CONSUMER_POLL_S,
     ) -> None:
         self._loop = asyncio.get_running_loop()
+        self._poll_s = poll_s
         self._on_replaced = on_replaced
         self._disconnected_reports = 0
         self._convert = convert
@@ -228,7 +249,7 @@ class PolledConsumer(Generic[T]):
                     continue
                 if self._disconnected_reports >= _DISCONNECTED_REPORTS_MAX:
                     consumer = self._renew(consumer)
-                first = consumer.poll(CONSUMER_POLL_S)
+                first = consumer.poll(self._poll_s)
                 if first is None:
                     continue
                 burst = [first, *consumer.consume(BURST_MAX, timeout=0)]
@@ -266,8 +287,7 @@ class PolledConsumer(Generic[T]):
         return consumer
 
     def _run_next_action(self, consumer: Consumer) -> None:
-        """Run the next action. A consumer without partitions mostly waits for actions. It is still polled now
-        and then, because librdkafka's reports would pile up."""
+        """Run the next action. A consumer without partitions waits for actions instead of messages."""
         try:
             action = self._actions.get(timeout=_IDLE_POLL_S)
         except Empty:

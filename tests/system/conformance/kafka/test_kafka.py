@@ -260,7 +260,7 @@ async def test_producer_is_replaced_after_a_fatal_error(log: KafkaLog):
     for _ in range(3):
         await asyncio.sleep(0)  # let the appends reach the producer
     assert appender._queues[0].in_flight
-    inject_fatal_error(first.produce.__self__)  # type: ignore[attr-defined]  # a method of the client
+    inject_fatal_error(first._produce.__self__)  # type: ignore[attr-defined]  # a method of the client
     results = await asyncio.gather(*appends, return_exceptions=True)
     assert all(
         not isinstance(result, BaseException) or isinstance(result, OutcomeUnknown) for result in results
