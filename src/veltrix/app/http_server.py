@@ -8,7 +8,7 @@ import gc
 import socket
 import sys
 from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
 from typing import Any, Final, cast
 
@@ -29,6 +29,7 @@ from veltrix.ports.errors import Unavailable
 _GC_THRESHOLD: Final = (50_000, 4, 400)
 _SHUTDOWN_S: Final = 10
 _STARTED_POLL_S: Final = 0.005
+_DATE_REFRESH_S: Final = 1.0  # the resolution of the Date header
 # Headers that browsers do not allow by default (Fetch, CORS protocol).
 _REQUEST_HEADERS: Final = (
     "authorization", "content-type", "idempotency-key", "x-idempotency-key", "if-match", "if-none-match",
@@ -51,6 +52,19 @@ class _Server(uvicorn.Server):
     def __init__(self, config: uvicorn.Config, connections: Connections) -> None:
         super().__init__(config)
         self._connections = connections
+        self._stopped = asyncio.Event()
+
+    def stop(self) -> None:
+        """Begin a graceful shutdown."""
+        self.should_exit = True
+        self._stopped.set()
+
+    async def main_loop(self) -> None:
+        """Keep the Date header current until `stop`. uvicorn's own loop polls ten times a second."""
+        while not await self.on_tick(counter=0):
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_DATE_REFRESH_S):
+                    await self._stopped.wait()
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         await super().startup([])
@@ -135,7 +149,7 @@ async def serve_http(
         async with monitored_event_loop(metrics):
             yield serving
     finally:
-        server.should_exit = True
+        server.stop()
         await asyncio.gather(serving, return_exceptions=True)
         watching.cancel()
         await asyncio.gather(watching, return_exceptions=True)

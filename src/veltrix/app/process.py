@@ -11,7 +11,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar
 
 T = TypeVar("T")
-LOOP_LAG_INTERVAL_S: Final = 0.1
+LOOP_LAG_INTERVAL_S: Final = 1.0
 
 
 def raise_file_limit() -> int | None:

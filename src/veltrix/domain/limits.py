@@ -765,6 +765,7 @@ def check_relations() -> None:
     assert KEY_BLOCK <= KEYS_RESERVED_LOW, "a block must not exceed the reserve it refills"
     # A line has a 64-digit id, a space, a line break and 4 characters per pool. UTF-16 doubles the size.
     assert 2 * (66 + 4 * POOLS_MAX) * DRAW_ENTRIES_MAX < DRAW_LIST_MAX_BYTES, "every list can be verified"
+    assert WATCHER_READ_INTERVAL_S < EARLY_FAILOVER_SILENCE_MIN_S, "a watcher wakes before a loss is due"
     assert FENCE_WAIT_S < FENCE_HOOK_TIMEOUT_S, "the hook waits for the fence's answer"
     assert FENCE_CHECK_INTERVAL_S + EARLY_FAILOVER_SILENCE_MAX_S < FENCE_CONFIRMED_S, (
         "it outlasts the silence"

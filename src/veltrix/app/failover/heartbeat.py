@@ -7,6 +7,7 @@ tenure of a primary, and a timeline is PostgreSQL's counter of promotions.
 from __future__ import annotations
 
 import asyncio
+import math
 from contextlib import suppress
 from typing import Final
 
@@ -32,9 +33,14 @@ class Heartbeat:
     @property
     def is_lost(self) -> bool:
         """Whether this standby has followed the primary, and then not heard it for the configured time."""
+        return self.lost_at_s <= self._now_s()
+
+    @property
+    def lost_at_s(self) -> float:
+        """The event loop's time at which the primary is lost, unless it answers before."""
         if self._task.done():
             self._task.result()  # a defect must not look like silence
-        return self.timeline > 0 and self._now_s() - self._heard_s > self._node.silence_s
+        return self._heard_s + self._node.silence_s if self.timeline > 0 else math.inf
 
     def stop(self) -> None:
         self._task.cancel()

@@ -41,7 +41,8 @@ from veltrix.ports.errors import PortError
 
 _log = get_logger("failover")
 
-_WATCHER_POLL_S: Final = 0.1
+_VOTE_POLL_S: Final = 0.1
+"""How often etcd is read while the primary is lost, to see the other standby's vote."""
 
 
 class Watcher:
@@ -71,17 +72,19 @@ class Watcher:
             await asyncio.sleep(limits.FENCE_CHECK_INTERVAL_S)
 
     async def _watch(self) -> None:
-        due_s = 0.0
         failures = _log.backoff("watching_interrupted", 0, 0)
         while True:
-            if self._now_s() >= due_s or (self._heartbeat and self._heartbeat.is_lost):
-                due_s = self._now_s() + limits.WATCHER_READ_INTERVAL_S
-                try:
-                    await self._act(await read_state(self._etcd))
-                    failures.record_success()
-                except PortError as error:
-                    failures.record_failure(error)
-            await asyncio.sleep(_WATCHER_POLL_S)
+            due_s = self._now_s() + limits.WATCHER_READ_INTERVAL_S
+            try:
+                await self._act(await read_state(self._etcd))
+                failures.record_success()
+            except PortError as error:
+                failures.record_failure(error)
+            if self._heartbeat and self._heartbeat.is_lost:
+                due_s = self._now_s() + _VOTE_POLL_S
+            elif self._heartbeat:
+                due_s = min(due_s, self._heartbeat.lost_at_s)
+            await asyncio.sleep(due_s - self._now_s())
 
     async def _act(self, state: ClusterState) -> None:
         self._log_readiness(state)

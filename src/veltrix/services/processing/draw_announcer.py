@@ -27,6 +27,7 @@ class DrawAnnouncer:
         self._announce = announce
         self._last_commands: dict[str, str] = {}
         """The id of each watched event's last announcement, which is empty before the first."""
+        self._is_watching = asyncio.Event()
         self._task = asyncio.create_task(self._run(), name=f"draws/{state.partition}")
 
     def stop(self) -> None:
@@ -36,13 +37,17 @@ class DrawAnnouncer:
         """Watch these events for as long as they are in memory and have a pending draw."""
         for event in events:
             self._last_commands.setdefault(event, "")
+            self._is_watching.set()
 
     async def _run(self) -> None:
         while True:
+            await self._is_watching.wait()
             await asyncio.sleep(limits.DRAW_RETRY_S)
             with suppress(PortError):
                 for event in sorted(self._last_commands):
                     await self._announce_if_due(event)
+            if not self._last_commands:
+                self._is_watching.clear()
 
     async def _announce_if_due(self, event: str) -> None:
         loaded = self._state.events.get(event)

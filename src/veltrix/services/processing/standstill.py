@@ -50,6 +50,7 @@ class StandstillWatch:
     """The callback that runs whenever `stuck` changes."""
     stuck: dict[int, str] = field(default_factory=dict)
     _failing: dict[int, _FailureState] = field(default_factory=dict)
+    _has_failures: asyncio.Event = field(default_factory=asyncio.Event)
 
     def record_failure(self, partition: int, error: Exception) -> bool:
         """Record a failed attempt, and return whether it is the first since the partition last made
@@ -59,13 +60,17 @@ class StandstillWatch:
         is_first = partition not in self._failing
         failing = self._failing.setdefault(partition, _FailureState(message))
         failing.error, failing.failed_again = message, True
+        self._has_failures.set()
         return is_first
 
     async def run(self) -> None:
-        """Check every second until cancelled."""
+        """Check every second while a partition fails, until cancelled."""
         while True:
+            await self._has_failures.wait()
             await asyncio.sleep(limits.LAG_POLL_S)
             await self.check()
+            if not self._failing:
+                self._has_failures.clear()
 
     async def check(self) -> None:
         """Check the partitions that failed."""

@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from tests.support.failover.doubles import LEASE, Etcd, Node, Servers, primary, standby
+from tests.support.wakeups import count_wakeups
 from veltrix.app.failover.keys import CONFIG, DEPOSED, FAILOVER, LEADER, MEMBERS, PERMIT, SYNC, WATCHERS
 from veltrix.app.failover.state import Release
 from veltrix.app.failover.watcher import Watcher
@@ -45,6 +46,20 @@ async def test_key_of_a_silent_primary_is_released_and_its_lease_revoked(etcd, n
     assert etcd.state[FAILOVER].value == b'{"leader":"a"}'
     assert etcd.state.release == Release("a", timeline=1, lease=LEASE)
     assert etcd.revoked == {LEASE}
+
+
+@pytest.mark.parametrize("phase_s", [0.01, 0.33, 0.62, 0.87])
+async def test_standby_votes_the_moment_that_the_silence_is_over(etcd, nodes, phase_s):
+    """The last heartbeat came before the fault, so the silence has ended by then."""
+    await asyncio.sleep(phase_s)
+    await show_primary(nodes, Unavailable(), to="b", for_s=SILENCE_S)
+    assert etcd.state[WATCHERS + "b"].value == etcd.state.term
+
+
+async def test_wakeups_in_an_idle_minute(nodes):
+    """Each node reads etcd once a second and confirms its fence. Two send four heartbeats a second."""
+    wakeups = await count_wakeups(60)
+    assert wakeups.total() <= 3 * (60 + 12) + 2 * 240, wakeups.most_common()
 
 
 async def test_standbys_that_lose_the_primary_in_turn_release_nothing(etcd, nodes):

@@ -38,12 +38,12 @@ class EventPreloader:
         self._lists = lists
         self._loaded: dict[str, EventView] = {}
         self._outdated: set[str] = set()
-        self._is_due = False
+        self._due = asyncio.Event()
 
     def apply_fact(self, fact: NumberedFact) -> None:
         """Schedule a reload if the fact created or changed an event."""
         if fact.fact.event_after is not None:
-            self._is_due = True
+            self._due.set()
             if fact.fact.event in self._loaded:
                 self._outdated.add(fact.fact.event)
 
@@ -54,15 +54,20 @@ class EventPreloader:
         while True:
             if self._clock.monotonic_s() >= next_full_reload_s:
                 next_full_reload_s = self._clock.monotonic_s() + PRELOAD_ALL_S
-                self._is_due, self._outdated = True, set(self._loaded)
-            if self._is_due:
-                outdated, self._outdated, self._is_due = self._outdated, set(), False
+                self._outdated = set(self._loaded)
+                self._due.set()
+            if self._due.is_set():
+                self._due.clear()
+                outdated, self._outdated = self._outdated, set()
                 try:
                     await self._load(outdated)
                     backoff.record_success()
                 except PortError as error:
                     next_full_reload_s = self._clock.monotonic_s() + backoff.record_failure(error)
-            await asyncio.sleep(PRELOAD_PAUSE_S)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(next_full_reload_s - self._clock.monotonic_s() - PRELOAD_PAUSE_S):
+                    await self._due.wait()
+            await asyncio.sleep(PRELOAD_PAUSE_S)  # further changes share the load
 
     async def _load(self, outdated: set[str]) -> None:
         """Load new and outdated events.
