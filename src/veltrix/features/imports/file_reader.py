@@ -36,13 +36,12 @@ from veltrix.formats.texts import CONSOLE_LANGUAGES
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.schemas.countries import country_names, frozen_country_name
 from veltrix.foundation.schemas.registration_requests import RegisterBody
-from veltrix.foundation.spreadsheets.code_pages import likely_code_pages
+from veltrix.foundation.spreadsheets.code_pages import CodePages
 from veltrix.foundation.spreadsheets.file_overview import CodePage, FileOverview, FileReport, ReaderFault
 from veltrix.foundation.spreadsheets.workbook_reader import is_workbook
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import decode_body
 from veltrix.observability.logging import get_logger
-from veltrix.ports.branding import Brandings
 from veltrix.ports.isolation import Isolation, Limit, Limits, Task, TaskFailed
 
 _log = get_logger("registration")
@@ -207,14 +206,14 @@ def _choice_texts(question: AskedQuestion) -> dict[str, list[str]]:
 class ListReader:
     """Reads an event's workbooks and CSV files in a separate process. Its methods raise `Problem`."""
 
-    def __init__(self, settings: LiveSettings, isolation: Isolation, brandings: Brandings) -> None:
+    def __init__(self, settings: LiveSettings, isolation: Isolation, code_pages: CodePages) -> None:
         self._settings = settings
         self._isolation = isolation
-        self._brandings = brandings
+        self._code_pages = code_pages
 
     async def options(self, event: Event, code_page: CodePage | None) -> ReadOptions:
         """Return the default options for the event. Without a `code_page`, the reader guesses."""
-        code_pages = await likely_code_pages(self._brandings, event.organizer, code_page)
+        code_pages = await self._code_pages.likely(event.organizer, code_page)
         return _read_options(event.spec, self._settings.current.import_max_rows, code_pages)
 
     async def inspect(self, raw: bytes, event: Event, code_page: CodePage | None) -> FileOverview:

@@ -25,14 +25,13 @@ from veltrix.formats.formatting.name_matching import fold_with_umlauts
 from veltrix.formats.formatting.transliteration import transliterate
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.spreadsheets.cells import column_letters
-from veltrix.foundation.spreadsheets.code_pages import ENCODING, chosen_code_page, likely_code_pages
+from veltrix.foundation.spreadsheets.code_pages import ENCODING, CodePages, chosen_code_page
 from veltrix.foundation.spreadsheets.file_overview import SeenColumn, TextEncoding
 from veltrix.foundation.web.operations import ORGANIZER, BodySchema, Idempotency, Operation, QueryParam
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_query
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.access import Scope
-from veltrix.ports.branding import Brandings
 from veltrix.ports.isolation import Isolation
 
 _COLUMNS: Final = QueryParam(
@@ -63,10 +62,10 @@ class UnreadablePlan(Problem):
 
 
 class SeatingPlanOperations:
-    def __init__(self, settings: LiveSettings, isolation: Isolation, brandings: Brandings) -> None:
+    def __init__(self, settings: LiveSettings, isolation: Isolation, code_pages: CodePages) -> None:
         self._settings = settings
         self._isolation = isolation
-        self._brandings = brandings
+        self._code_pages = code_pages
 
     @Operation(
         "POST",
@@ -90,7 +89,7 @@ class SeatingPlanOperations:
         field_by_column = {column_letters(index): field for index, field in enumerate(fields) if field}
         if not set(field_by_column.values()).issubset(SEAT_FIELDS):
             raise invalid_query("columns", "wrong_value", expected=", ".join(SEAT_FIELDS))
-        code_pages = await likely_code_pages(self._brandings, organizer, chosen_code_page(query))
+        code_pages = await self._code_pages.likely(organizer, chosen_code_page(query))
         raw = await request.body(self._settings.current.import_max_bytes, limits.UPLOAD_TIMEOUT_S)
         plan = await read_plan_file(self._isolation, raw, field_by_column, code_pages)
         if not (rows := plan.rows):

@@ -31,12 +31,11 @@ from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.jobs.files import ANY_EVENT, StoredFile, TemporaryFiles
 from veltrix.foundation.records.batches import small_batches
 from veltrix.foundation.records.store import RecordStore
-from veltrix.foundation.spreadsheets.code_pages import likely_code_pages
+from veltrix.foundation.spreadsheets.code_pages import CodePages
 from veltrix.foundation.web.operations import MEMBERSHIPS, BodySchema, Idempotency, Operation
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpRequest, require_media_type
 from veltrix.ports.access import Scope
-from veltrix.ports.branding import Brandings
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.registration import Ports
 
@@ -52,14 +51,14 @@ class MembershipImportOperations:
         editor: ListEditor,
         files: TemporaryFiles,
         isolation: Isolation,
-        brandings: Brandings,
+        code_pages: CodePages,
     ) -> None:
         self._clock = ports.clock
         self._settings = settings
         self._editor = editor
         self._files = files
         self._isolation = isolation
-        self._brandings = brandings
+        self._code_pages = code_pages
         self._uploads = RecordStore(ports.documents, signer, ports.entropy, "membership-upload", StoredFile)
 
     @Operation(
@@ -162,7 +161,7 @@ class MembershipImportOperations:
             ticket_types={},
             questions=[],
             rows_max=limits.MEMBERSHIPS_PER_LIST_MAX,
-            code_pages=await likely_code_pages(self._brandings, organizer, body.encoding),
+            code_pages=await self._code_pages.likely(organizer, body.encoding),
             columns=dict(body.columns),
             dates=body.dates or "",
         )

@@ -10,11 +10,13 @@ from typing import Final
 
 from babel.core import get_global
 
+from veltrix.foundation.records.organizer_zone import organizer_time_zone
 from veltrix.foundation.spreadsheets.file_overview import CodePage
 from veltrix.foundation.web.operations import QueryParam
 from veltrix.foundation.web.problems import invalid_query
 from veltrix.foundation.web.signatures import Query
-from veltrix.ports.branding import Branding, Brandings
+from veltrix.ports.branding import Brandings
+from veltrix.ports.queries import Queries
 
 ENCODING: Final = QueryParam(
     "encoding",
@@ -39,14 +41,27 @@ _LANGUAGES_BY_CODE_PAGES: Final[dict[tuple[CodePage, ...], tuple[str, ...]]] = {
 }
 
 
-async def likely_code_pages(
-    brandings: Brandings, organizer: str, chosen: CodePage | None
-) -> tuple[CodePage, ...]:
-    """Return the code page that the organizer has chosen, or else those that fit the organization."""
-    if chosen:
-        return (chosen,)
-    fitting = set(map(_code_pages_of, _languages(await brandings.find(organizer))))
-    return fitting.pop() if len(fitting) == 1 else WESTERN_CODE_PAGES
+class CodePages:
+    def __init__(self, brandings: Brandings, queries: Queries) -> None:
+        self._brandings = brandings
+        self._queries = queries
+
+    async def likely(self, organizer: str, chosen: CodePage | None) -> tuple[CodePage, ...]:
+        """Return the code page that the organizer has chosen, or else those that fit the organization.
+
+        The organization's region decides, or else its languages beside English, or else its time zone.
+        """
+        if chosen:
+            return (chosen,)
+        branding = await self._brandings.find(organizer)
+        if branding.region:
+            return _code_pages_in(branding.region)
+        offered = {_code_pages_of(language) for language in branding.languages if language != "en"}
+        if len(offered) == 1 and offered != {WESTERN_CODE_PAGES}:
+            return offered.pop()
+        zone = await organizer_time_zone(self._queries, organizer)
+        canonical_zone = get_global("zone_aliases").get(zone, zone)
+        return _code_pages_in(get_global("zone_territories").get(canonical_zone, ""))
 
 
 def chosen_code_page(query: Query) -> CodePage | None:
@@ -59,12 +74,10 @@ def chosen_code_page(query: Query) -> CodePage | None:
     return code_page
 
 
-def _languages(branding: Branding) -> list[str]:
-    """Return the language of the organization's region, or else those that it offers beside English."""
-    if branding.region:
-        locale = str(get_global("likely_subtags").get(f"und_{branding.region}", ""))
-        return [locale.partition("_")[0]]
-    return [language for language in branding.languages if language != "en"]
+def _code_pages_in(country: str) -> tuple[CodePage, ...]:
+    """Return the code pages of the country's main language."""
+    locale = str(get_global("likely_subtags").get(f"und_{country}", ""))
+    return _code_pages_of(locale.partition("_")[0])
 
 
 def _code_pages_of(language: str) -> tuple[CodePage, ...]:

@@ -116,6 +116,25 @@ async def test_one_name_among_plain_ones_is_read_in_the_code_page_of_the_organiz
         assert name in [name for name, _, _ in await registered_people(platform, event)]
 
 
+@pytest.mark.parametrize(
+    ("time_zone", "charset", "name"),
+    [
+        ("Europe/Warsaw", "cp1250", "Łukasz Żółć"),
+        ("Europe/Prague", "cp1250", "Jiří Dvořák"),
+        ("Europe/Copenhagen", "cp1252", "Søren Ærø"),
+        ("Europe/Athens", "cp1253", "Γιώργος Παπαδόπουλος"),
+        ("Europe/Kyiv", "cp1251", "Ія Лев"),
+        ("UTC", "cp1252", "Jörg Weiß"),
+    ],
+)
+async def test_time_zone_stands_for_the_country_of_an_organization_without_settings(time_zone, charset, name):
+    async with running_platform() as platform:
+        event = await platform.open_event(**LARGE_EVENT, time_zone=time_zone)
+        content = guest_list([*["Ann Lee"] * 30, name]).encode(charset)
+        _, last_line = await import_file(platform, event, content, query="?dry_run=true")
+        assert last_line["file"]["encoding"]["samples"] == [name]
+
+
 @pytest.mark.parametrize("encoding", ["macintosh", "cp850"])
 async def test_wrong_guess_lists_the_right_encoding_which_can_be_chosen(encoding):
     async with running_platform() as platform:

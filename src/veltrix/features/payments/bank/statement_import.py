@@ -58,12 +58,11 @@ from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.records.locks import Locks
 from veltrix.foundation.records.restores import ALL_EVENTS, RestoreStore
 from veltrix.foundation.schemas.registration_responses import balance_out
-from veltrix.foundation.spreadsheets.code_pages import likely_code_pages
+from veltrix.foundation.spreadsheets.code_pages import CodePages
 from veltrix.foundation.spreadsheets.file_overview import CodePage, FileOverview
 from veltrix.foundation.web.problems import FieldFault, Problem, invalid_body
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.observability.logging import get_logger
-from veltrix.ports.branding import Brandings
 from veltrix.ports.isolation import Isolation, Limit, Limits, Task, TaskFailed
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
@@ -90,10 +89,10 @@ class Statement(NamedTuple):
 class StatementReader:
     """Parses files in a separate process. Its methods raise `Problem` invalid_body."""
 
-    def __init__(self, settings: LiveSettings, isolation: Isolation, brandings: Brandings) -> None:
+    def __init__(self, settings: LiveSettings, isolation: Isolation, code_pages: CodePages) -> None:
         self._settings = settings
         self._isolation = isolation
-        self._brandings = brandings
+        self._code_pages = code_pages
 
     async def read(
         self,
@@ -106,7 +105,7 @@ class StatementReader:
         """Parse a statement. `columns` and `decimal` override the detection; see `StatementParseParams`."""
         params = StatementParseParams(
             self._settings.current.import_max_rows,
-            await likely_code_pages(self._brandings, scope.organizer, code_page),
+            await self._code_pages.likely(scope.organizer, code_page),
             events={event: terms.currency for event, terms in scope.events.items()},
             currency=scope.currency,
             columns=columns or {},
@@ -126,7 +125,7 @@ class StatementReader:
     async def read_columns(
         self, raw: bytes, scope: StatementScope, code_page: CodePage | None
     ) -> FileOverview:
-        code_pages = await likely_code_pages(self._brandings, scope.organizer, code_page)
+        code_pages = await self._code_pages.likely(scope.organizer, code_page)
         params = StatementParseParams(
             self._settings.current.import_max_rows, code_pages, currency=scope.currency
         )

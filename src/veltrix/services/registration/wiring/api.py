@@ -322,7 +322,7 @@ def _bank_statements(base: Foundation, features: Features) -> list[object]:
         base.stores.restores,
         base.stores.statement_times,
     )
-    reader = StatementReader(base.settings, base.isolation, base.stores.brandings)
+    reader = StatementReader(base.settings, base.isolation, base.code_pages)
     return [
         StatementOperations(
             ports, base.settings, base.signer, event_cache, features.jobs.files, reader, importer, base.orders
@@ -372,7 +372,7 @@ def _lists(base: Foundation, features: Features) -> list[object]:
         reports,
         ReportFileOperations(base.ports.clock, base.event_cache, isolation, reports),
         SalesReportOperations(base.ports, base.orders, base.stores.series, isolation),
-        SeatingPlanOperations(base.settings, isolation, base.stores.brandings),
+        SeatingPlanOperations(base.settings, isolation, base.code_pages),
         ImportOperations(
             base.settings,
             base.event_cache,
@@ -387,7 +387,7 @@ def _lists(base: Foundation, features: Features) -> list[object]:
                 base.state,
                 features.registrations.register,
             ),
-            ListReader(base.settings, base.isolation, base.stores.brandings),
+            ListReader(base.settings, base.isolation, base.code_pages),
         ),
     ]
 

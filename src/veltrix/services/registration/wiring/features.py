@@ -385,7 +385,7 @@ class BulkParts:
             jobs.files,
             self.reports,
             jobs.requests,
-            ListReader(base.settings, base.isolation, base.stores.brandings),
+            ListReader(base.settings, base.isolation, base.code_pages),
             Importer(
                 base.ports, base.settings, base.links, base.submitter, base.stores.locks, base.state, register
             ),

@@ -96,6 +96,7 @@ from veltrix.foundation.records.record_webhooks import RecordWebhooks
 from veltrix.foundation.records.restores import RestoreStore
 from veltrix.foundation.records.suspensions import Suspensions
 from veltrix.foundation.records.withheld_mails import WithheldMailStore
+from veltrix.foundation.spreadsheets.code_pages import CodePages
 from veltrix.foundation.web.event_streams import StreamHub
 from veltrix.foundation.web.links import Links
 from veltrix.foundation.web.meters import Meters
@@ -238,6 +239,7 @@ class Foundation:
         self.state, self.router = ServiceState(), InProcessRouter()
         self.links = Links(signer, settings.base_url)
         self.stores = stores = Stores(externals, settings.base_url)
+        self.code_pages = CodePages(stores.brandings, ports.queries)
 
         self.sign_ins: SignIns | None = None
         self.identity_provider: IdentityProvider | None = None

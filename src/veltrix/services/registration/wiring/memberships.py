@@ -26,6 +26,6 @@ def membership_handlers(base: Foundation, features: Features) -> list[object]:
             editor,
             features.jobs.files,
             base.isolation,
-            base.stores.brandings,
+            base.code_pages,
         ),
     ]
