@@ -14,8 +14,6 @@ from __future__ import annotations
 import base64
 import hashlib
 import hmac
-import struct
-from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from veltrix.domain.identifiers import COMMAND, EVENT, NOTICE, REGISTRATION, id_bytes
@@ -106,36 +104,7 @@ def _encode_expiry(until_h: int, *, by_contact: bool) -> bytes:
     return (until_h + flag).to_bytes(4, "big")
 
 
-_GROUPS_MAX: Final = 16
-"""The longest input of `_encode`, in groups of five bytes."""
-
-
-def _spread_steps() -> Iterator[tuple[int, int]]:
-    """Yield the (mask, factor) steps of `_encode`, a Base32 encoder three times as fast as `base64`.
-
-    The steps give each 5-bit digit its own byte: 40 bits split into 2 x 20, then 4 x 10, then 8 x 5 bits.
-
-    A lane is a run of 8, then 4, then 2 bytes, whose data is packed into its low bits. Each step moves the
-    upper half of that data to the lane's upper half. Adding `(value & mask) * factor` does so for all lanes
-    at once, because the factor is 2**shift - 1.
-    """
-    lane_bytes = 8
-    while lane_bytes > 1:
-        half_data_bits = lane_bytes // 2 * 5
-        shift = lane_bytes // 2 * 3  # each byte of the lower half needs 3 bits of padding
-        mask = ((1 << half_data_bits) - 1) << half_data_bits
-        yield (
-            sum(mask << (lane * lane_bytes * 8) for lane in range(_GROUPS_MAX * 8 // lane_bytes)),
-            (1 << shift) - 1,
-        )
-        lane_bytes //= 2
-
-
-_SPREAD_STEPS: Final = tuple(_spread_steps())
-_GROUP_SPLITTERS: Final = tuple(struct.Struct("5s" * groups).unpack for groups in range(_GROUPS_MAX + 1))
-"""At index n, a function that splits bytes into n groups of five."""
 _BASE32_LETTERS: Final = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
-_ENCODE_TABLE: Final = bytes.maketrans(bytes(range(32)), _BASE32_LETTERS)
 # For a character outside the alphabet, `find` returns -1, which selects the final "?".
 _DECODE_TABLE: Final = bytes(
     b"0123456789ABCDEFGHIJKLMNOPQRSTUV?"[_BASE32_LETTERS.find(bytes([code]).upper())] for code in range(256)
@@ -450,17 +419,8 @@ def _unsubscribe_scope(organizer: str, category: str) -> bytes:
 
 
 def _encode(raw: bytes) -> str:
-    """Encode as Base32 (RFC 4648) without padding. The standard library takes three times as long.
-
-    Every five input bytes are padded to eight. Integer arithmetic then moves each 5-bit value into a byte of
-    its own, and a table translates those bytes to letters.
-    """
-    groups = (len(raw) + 4) // 5
-    spread = int.from_bytes(b"\0\0\0".join(_GROUP_SPLITTERS[groups](raw.ljust(groups * 5, b"\0"))), "big")
-    for mask, factor in _SPREAD_STEPS:
-        spread += (spread & mask) * factor
-    text = spread.to_bytes(groups * 8, "big").translate(_ENCODE_TABLE)
-    return str(text[: (len(raw) * 8 + 4) // 5], "ascii")
+    """Encode as Base32 (RFC 4648) without padding."""
+    return base64.b32encode(raw).decode().rstrip("=")
 
 
 def _decode(text: str, prefix: str, size: int) -> bytes | None:

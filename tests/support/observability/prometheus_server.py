@@ -171,7 +171,7 @@ def prometheus(
         unavailable(EngineMissing("Prometheus", "prometheus in PATH"))
     rules = directory / "veltrix.rules.yml"
     shipped = (ROOT / "deploy" / RULES).read_text(encoding="utf-8")
-    rules.write_text(re.sub(r'interval: "\d+s"', f'interval: "{interval_s}s"', shipped), encoding="utf-8")
+    rules.write_text(re.sub(r"interval: \d+s", f"interval: {interval_s}s", shipped), encoding="utf-8")
     configuration = directory / "prometheus.yml"
     configuration.write_text(prometheus_file(targets, str(rules), (), interval_s), encoding="utf-8")
     address = f"127.0.0.1:{free_port()}"

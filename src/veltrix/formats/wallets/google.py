@@ -7,14 +7,15 @@ its id.
 
 from __future__ import annotations
 
-import base64
 import hashlib
 import re
 from typing import Any, Final
 
 import msgspec
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import padding, rsa
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import rsa
+from joserfc import jwt
+from joserfc.jwk import RSAKey
 
 from veltrix.domain import limits
 from veltrix.formats.wallets.pass_content import InvalidWalletCredentials, WalletPassContent
@@ -23,7 +24,6 @@ GOOGLE_TOKEN_MAX_CHARS: Final = 1_800  # longer ones may not fit the address bar
 
 SAVE_URL: Final = "https://pay.google.com/gp/v/save/"
 _TRUNCATION_LENGTHS: Final = (80, 40, 20)
-_HEADER: Final = {"alg": "RS256", "typ": "JWT"}
 _ISSUER: Final = re.compile(r"\d{1,30}", re.ASCII)
 
 
@@ -50,7 +50,7 @@ class GooglePasses:
             raise InvalidWalletCredentials("the account file has no RSA key")
         self._issuer = issuer
         self._account = service_account.client_email
-        self._key = key
+        self._key = RSAKey.import_key(key)
 
     def link(self, content: WalletPassContent, now_s: int) -> str:
         """A URL that contains the whole ticket. If the token is too long, venue and colour are dropped, then
@@ -98,9 +98,7 @@ class GooglePasses:
             "iat": now_s,
             "payload": payload,
         }
-        signing_input = b".".join(_base64url(msgspec.json.encode(part)) for part in (_HEADER, claims))
-        signature = self._key.sign(signing_input, padding.PKCS1v15(), hashes.SHA256())
-        return b".".join((signing_input, _base64url(signature))).decode()
+        return jwt.encode({"alg": "RS256"}, claims, self._key)
 
     def _payload(self, content: WalletPassContent) -> dict[str, Any]:
         ticket_class = self._ticket_class(content)
@@ -155,7 +153,3 @@ def _truncate_texts(content: WalletPassContent, max_chars: int) -> WalletPassCon
         field: getattr(content, field) for field in fields if len(getattr(content, field)) > max_chars
     }
     return content._replace(**{field: text[: max_chars - 1] + "…" for field, text in too_long.items()})
-
-
-def _base64url(content: bytes) -> bytes:
-    return base64.urlsafe_b64encode(content).rstrip(b"=")

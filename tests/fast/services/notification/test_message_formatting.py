@@ -1,19 +1,15 @@
 """Tests that organizers' messages to attendees support the same markup as event descriptions: bold text,
 lists and links.
 
-A message is rendered once into quoted-printable templates, whose placeholders are then filled for each
-recipient.
+A message is rendered once into templates, whose placeholders are then filled for each recipient.
 """
 
 from __future__ import annotations
-
-import quopri
 
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.ports.notification.previews import Draft
 from veltrix.services.notification.mail.custom_texts import samples
 from veltrix.services.notification.mail.messages import compile_message
-from veltrix.services.notification.mail.mime import encode_quoted_printable
 
 
 def test_markup_and_placeholders_render_in_text_and_html():
@@ -25,11 +21,9 @@ def test_markup_and_placeholders_render_in_text_and_html():
     mail = compile_message(Draft(NoticeKind.MESSAGE, "en", "Hi", source)).render(
         next(samples(NoticeKind.MESSAGE))
     )
-    values = {
-        name: encode_quoted_printable(name.upper()) for name in ("name", "link", "seats", "unsubscribe")
-    }
-    text, html = (quopri.decodestring(part.fill(values).encode()).decode() for part in (mail.text, mail.html))
-    assert text.replace("\r", "").startswith(
+    values = {name: name.upper() for name in ("name", "link", "seats", "unsubscribe")}
+    text, html = mail.text.fill(values), mail.html.fill(values)
+    assert text.startswith(
         "NAME <u>\n\n- Shoes\n- Tickets (LINK)\n\nSEATS\n\n--\nThis message is from the organizer"
     )
     for expected in ("<b>NAME</b> &lt;u&gt;", "<ul><li>Shoes</li><li><a ", 'href="LINK"', ">SEATS</table>"):

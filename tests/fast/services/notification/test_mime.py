@@ -1,6 +1,4 @@
-"""Tests for the MIME helpers: quoted-printable templates with placeholders ("blanks"), header encoding and
-name sanitizing.
-"""
+"""Tests for the MIME helpers: texts with placeholders ("blanks"), encodings and name sanitizing."""
 
 from __future__ import annotations
 
@@ -15,12 +13,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from veltrix.services.notification.mail import mime
-from veltrix.services.notification.mail.mime import (
-    EncodedTemplate,
-    blank,
-    encode_plain_and_html,
-    encode_quoted_printable,
-)
+from veltrix.services.notification.mail.mime import TextWithBlanks, blank, plain_and_html, quoted_printable
 
 ANY_TEXT = st.text(st.characters(exclude_categories=["Cs"]), max_size=300)
 # Text as organizers and templates write it, with line feeds as the only line separator.
@@ -43,30 +36,32 @@ def decoded(quoted: str) -> str:
 @example(before="é" * 40 + "\n", value=" lead and trail ", after=" ")
 def test_filled_template_round_trips_within_the_line_limit(before, value, after):
     before, after = mime.without_blanks(before), mime.without_blanks(after)
-    template = EncodedTemplate(f"{before}{blank('value')}{after}")
-    quoted = template.fill({"value": encode_quoted_printable(value)})
+    template = TextWithBlanks(f"{before}{blank('value')}{after}")
+    quoted = quoted_printable(template.fill({"value": value}))
     assert decoded(quoted) == f"{before}{value}{after}"
     assert quoted.isascii()
     lines = quoted.split("\r\n")
-    assert max(len(line) for line in lines) <= mime.LINE_MAX_CHARS
+    assert max(len(line) for line in lines) <= 76
     assert all("\n" not in line and "\r" not in line for line in lines)
 
 
+def test_every_line_ending_becomes_crlf():
+    assert quoted_printable("a\r\nb\nc\rd\n") == "a\r\nb\r\nc\r\nd\r\n"
+
+
 @given(value=MULTILINE_TEXT)
+@example(value="<b>\"'")
 def test_values_in_html_are_escaped(value):
-    """`encode_plain_and_html` encodes a value twice: for the plain part and for the HTML part."""
-    text = decoded(
-        EncodedTemplate(f'<a href="{blank("value")}">').fill({"value": encode_plain_and_html(value)[1]})
-    )
+    text = TextWithBlanks(f'<a href="{blank("value")}">').fill({"value": plain_and_html(value)[1]})
     inner = text.removeprefix('<a href="').removesuffix('">')
     assert not set(inner) & set("<>\"'")
 
 
 def test_template_lists_its_placeholders_and_requires_all_values():
-    template = EncodedTemplate(f"Hello {blank('name')}, {blank('seats')}")
+    template = TextWithBlanks(f"Hello {blank('name')}, {blank('seats')}")
     assert template.blanks == {"name", "seats"}
     with pytest.raises(KeyError):
-        template.fill({"name": encode_quoted_printable("Ada")})
+        template.fill({"name": "Ada"})
 
 
 HOSTILE_NAMES = [

@@ -21,12 +21,12 @@ from veltrix.domain.credentials import Signer
 from veltrix.formats.encoding.encryption import NONCE_BYTES, DecryptionError, decrypt_secret, encrypt_secret
 from veltrix.foundation.commands.submitter import RandomBytes
 from veltrix.foundation.web.authorization import Audience
+from veltrix.foundation.web.cookies import cookies_of
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.foundation.web.url_repair import lenient_query
 from veltrix.observability.logging import get_logger
 from veltrix.pages.console.access.identities import Identities
-from veltrix.pages.console.common.cookies import cookies_of
 from veltrix.pages.console.common.pages import (
     ANY_ROLE,
     ConsolePages,
@@ -171,7 +171,7 @@ class OpenIdPages(PageGroup):
     def _read_attempt(self, request: HttpRequest) -> Attempt | None:
         """The browser's attempt, if it has not expired."""
         try:
-            encrypted = bytes.fromhex(cookies_of(request).get(_COOKIE, ""))
+            encrypted = bytes.fromhex(cookies_of(request.headers).get(_COOKIE, ""))
             attempt = msgspec.json.decode(decrypt_secret(encrypted, self._key, "", _COOKIE), type=Attempt)
         except (ValueError, DecryptionError):
             return None

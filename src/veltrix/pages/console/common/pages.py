@@ -42,6 +42,7 @@ from veltrix.foundation.records.store import RecordStore
 from veltrix.foundation.records.suspensions import Suspensions
 from veltrix.foundation.schemas.payment_methods import TextOut
 from veltrix.foundation.web.authorization import Audience
+from veltrix.foundation.web.cookies import cookies_of
 from veltrix.foundation.web.form_errors import form_error
 from veltrix.foundation.web.headers import parse_accept_language
 from veltrix.foundation.web.operations import Operation, TypedHandler, html_page
@@ -50,7 +51,6 @@ from veltrix.foundation.web.requests import Handler, HttpRequest, HttpResponse, 
 from veltrix.foundation.web.routing import InProcessRouter
 from veltrix.foundation.web.url_repair import lenient_query
 from veltrix.pages.console.common.api import MemberApi
-from veltrix.pages.console.common.cookies import cookies_of
 from veltrix.pages.console.common.navigation import Header, Navigation
 from veltrix.pages.console.common.refusals import (
     RefusedForm,
@@ -511,7 +511,7 @@ class ConsolePages:
             member, request.headers.get(b"user-agent", b"").decode("latin-1"), sponsors
         )
         cookie = self.cookie(SESSION_COOKIE, secret, SESSION_LIFETIME_S)
-        return_to = unquote(cookies_of(request).get(_RETURN_TO_COOKIE, ""))
+        return_to = unquote(cookies_of(request.headers).get(_RETURN_TO_COOKIE, ""))
         location = return_to if _CONSOLE_PATH.fullmatch(return_to) else "/console"
         return see_other(location, cookie, self.cookie(_RETURN_TO_COOKIE, "", seconds=0))
 

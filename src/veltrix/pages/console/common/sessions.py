@@ -39,8 +39,8 @@ from veltrix.formats.encoding.encryption import (
 )
 from veltrix.formats.formatting.email_addresses import canonical_email, mailable_email
 from veltrix.foundation.commands.feature_interfaces import SeriesReader
+from veltrix.foundation.web.cookies import cookies_of
 from veltrix.foundation.web.requests import HttpRequest
-from veltrix.pages.console.common.cookies import cookies_of
 from veltrix.ports.access import MEMBER_PREFIX
 from veltrix.ports.errors import PortError
 from veltrix.ports.members import Member, Members, Role, Session, SignIn
@@ -249,7 +249,7 @@ class SignIns:
 
     async def authenticate(self, request: HttpRequest) -> Visit | None:
         """Return the request's member and session token, or None if nobody is signed in."""
-        token = cookies_of(request).get(SESSION_COOKIE, "")
+        token = cookies_of(request.headers).get(SESSION_COOKIE, "")
         session = await self.members.session(_hash(token)) if _TOKEN.fullmatch(token) else None
         if session is None or (member := await self._member_of(session)) is None:
             return None

@@ -17,10 +17,10 @@ from veltrix.features.series.records import Occurrence
 from veltrix.formats.formatting.formatter import Formatter
 from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.records.store import Record
+from veltrix.foundation.web.cookies import cookies_of
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpRequest, HttpResponse
 from veltrix.pages.console.common.api import MemberApi
-from veltrix.pages.console.common.cookies import cookies_of
 from veltrix.pages.console.common.pages import ConsolePages
 from veltrix.ports.members import Member, Role
 
@@ -64,7 +64,7 @@ class Devices:
     async def find_helper(self, request: HttpRequest, event: str) -> Helper | None:
         """Return the request's helper, or None if the browser is not a door device of the event."""
         cached_event = await self._event_cache.find(event)
-        secret = cookies_of(request).get(_cookie_name(event), "")
+        secret = cookies_of(request.headers).get(_cookie_name(event), "")
         device = await self.access.authenticate_device(cached_event, secret)
         if device is None:
             return None
@@ -94,7 +94,7 @@ class Devices:
 
     async def helper_for_occurrence(self, request: HttpRequest, helper: Helper, event: str) -> Helper | None:
         """Return the helper's device for another occurrence, if this browser has opened it."""
-        if _cookie_name(event) not in cookies_of(request):
+        if _cookie_name(event) not in cookies_of(request.headers):
             return None
         other = await self.find_helper(request, event)
         return other if other and other.device.value.name == helper.device.value.name else None

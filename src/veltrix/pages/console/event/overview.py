@@ -27,10 +27,10 @@ from veltrix.foundation.commands.event_cache import EventCache
 from veltrix.foundation.schemas.days import CancellationImpact
 from veltrix.foundation.schemas.events import EventOut
 from veltrix.foundation.schemas.seat_counts import PlacesOut, Seats
+from veltrix.foundation.web.cookies import cookies_of
 from veltrix.foundation.web.problems import Problem
 from veltrix.foundation.web.requests import HttpResponse
 from veltrix.pages.console.common.confirmation import ask_confirmation, count_recipients, has_confirmed
-from veltrix.pages.console.common.cookies import cookies_of
 from veltrix.pages.console.common.events import (
     is_paid,
     online_keys_of,
@@ -392,7 +392,7 @@ def _comparison_event(visitor: Visitor, event: EventOut, choices: list[EventOut]
     This is the event in the `beside` parameter or the cookie or, by default, the latest event of the same
     series or name.
     """
-    chosen = visitor.query.get("beside") or cookies_of(visitor.request).get(_COMPARISON_COOKIE, "")
+    chosen = visitor.query.get("beside") or cookies_of(visitor.request.headers).get(_COMPARISON_COOKIE, "")
     if chosen == _NO_COMPARISON:
         return None
     same_name_events = (

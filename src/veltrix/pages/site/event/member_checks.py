@@ -19,8 +19,6 @@ from types import MappingProxyType
 from typing import Final, Literal, NamedTuple
 from urllib.parse import quote
 
-from starlette.requests import cookie_parser
-
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, MembershipTerms
 from veltrix.domain.money.pricing import first_step
@@ -31,6 +29,7 @@ from veltrix.features.memberships.tokens import ProofTokens, ProvenAddress
 from veltrix.formats.texts import texts
 from veltrix.foundation.commands.settings import LiveSettings
 from veltrix.foundation.schemas.registration_requests import email_spellings
+from veltrix.foundation.web.cookies import cookies_of
 from veltrix.foundation.web.form_errors import form_error
 from veltrix.foundation.web.problem_codes import problem_text
 from veltrix.foundation.web.problems import Problem
@@ -265,8 +264,7 @@ class MemberChecks:
 
 
 def _cookie_value(request: HttpRequest, organizer: str) -> str:
-    cookies = cookie_parser(request.headers.get(b"cookie", b"").decode("latin-1"))
-    return cookies.get(_COOKIE_PREFIX + organizer, "")
+    return cookies_of(request.headers).get(_COOKIE_PREFIX + organizer, "")
 
 
 def _events_by_member_type(events: Sequence[Event]) -> dict[str, Event]:

@@ -18,6 +18,7 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import COMMAND
+from veltrix.foundation.web.cookies import cookies_of
 
 _TAG_CHARS: Final = 24
 _ENTRY: Final = re.compile(rf"([0-9]{{1,12}})\.([0-9a-f]{{{_TAG_CHARS}}})({COMMAND}[0-9a-f]{{32}})?")
@@ -81,8 +82,5 @@ def cookie_name(event: str) -> str:
 
 def _entries(headers: Mapping[bytes, bytes], event: str) -> list[tuple[str, str, str]]:
     """Parse the request's cookie into (timestamp, hash, command id) entries."""
-    for pair in headers.get(b"cookie", b"").decode("latin-1").split(";"):
-        name, _, value = pair.strip().partition("=")
-        if name == cookie_name(event):
-            return _ENTRY.findall(value)[: limits.RECENT_REGISTRATIONS_MAX]
-    return []
+    value = cookies_of(headers).get(cookie_name(event), "")
+    return _ENTRY.findall(value)[: limits.RECENT_REGISTRATIONS_MAX]

@@ -39,6 +39,7 @@ from veltrix.foundation.commands.event_cache import CachedEvent, EventCache
 from veltrix.foundation.commands.gateway import DecidedCommand
 from veltrix.foundation.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.foundation.schemas.personal_data import decrypt_registrations
+from veltrix.foundation.web.cookies import cookies_of
 from veltrix.foundation.web.requests import HttpRequest
 from veltrix.pages.site.common.event_view import event_view
 from veltrix.pages.site.common.forms import QUANTITY_PREFIX
@@ -237,11 +238,9 @@ class Reservations:
 
     def _read_cookie(self, request: HttpRequest, event: str) -> tuple[str, int]:
         """The order's id and holder version; an empty id without a valid cookie."""
-        for pair in request.headers.get(b"cookie", b"").decode("latin-1").split(";"):
-            name, _, value = pair.strip().partition("=")
-            match = _COOKIE_VALUE.fullmatch(value) if name == _cookie_name(event) else None
-            if match and hmac.compare_digest(match[3], self._tag(event, match[1], int(match[2]))):
-                return match[1], int(match[2])
+        match = _COOKIE_VALUE.fullmatch(cookies_of(request.headers).get(_cookie_name(event), ""))
+        if match and hmac.compare_digest(match[3], self._tag(event, match[1], int(match[2]))):
+            return match[1], int(match[2])
         return "", 0
 
     def _tag(self, scope: str, order_id: str, holder_version: int) -> str:

@@ -17,7 +17,7 @@ from markupsafe import escape
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.formats.formatting.formats import NO_BREAK
 from veltrix.formats.formatting.mail_environment import compile_layouts, render_template
-from veltrix.services.notification.mail.mime import EncodedTemplate, blank, fill_blanks
+from veltrix.services.notification.mail.mime import TextWithBlanks, blank, fill_blanks
 
 _MAIL_BLANKS: Final = (
     "name",
@@ -57,8 +57,8 @@ class MailText(NamedTuple):
     """A text in plain text and in HTML. `subject` is empty for a part of a mail."""
 
     subject: str
-    text: EncodedTemplate
-    html: EncodedTemplate
+    text: TextWithBlanks
+    html: TextWithBlanks
 
 
 class BuiltInTexts:
@@ -118,8 +118,8 @@ class BuiltInTexts:
         escaped = {name: escape(value) for name, value in event_values.items()}
         return MailText(
             fill_blanks(subject, event_values).strip(),
-            EncodedTemplate(_with_plain_spaces(fill_blanks(plain, event_values))),
-            EncodedTemplate(fill_blanks(html, escaped)),
+            TextWithBlanks(_with_plain_spaces(fill_blanks(plain, event_values))),
+            TextWithBlanks(fill_blanks(html, escaped)),
         )
 
 

@@ -1,4 +1,4 @@
-"""Assembles every mail from its sender, its encoded texts and its attachments (RFC 5322, RFC 2046)."""
+"""Assembles every mail from its sender, its texts and its attachments (RFC 5322, RFC 2046)."""
 
 from __future__ import annotations
 
@@ -107,9 +107,8 @@ def common_headers(subject: str, language: str) -> str:
 
 
 def compose(headers: str, text: str, html: str, pictures: Sequence[str], attachments: Sequence[str]) -> bytes:
-    """Assemble a mail from quoted-printable texts and from pictures and attachments that are complete MIME
-    parts.
-    """
+    """Assemble a mail from its texts, and from pictures and attachments that are complete MIME parts."""
+    text, html = mime.quoted_printable(text), mime.quoted_printable(html)
     html_parts = (_HTML_WITH_PICTURES, html, *pictures, _RELATED_END) if pictures else (_HTML, html)
     body = [_ALTERNATIVE_BEGIN, _PLAIN, text, *html_parts, f"\r\n--{_ALTERNATIVE}--\r\n"]
     if attachments:

@@ -36,7 +36,7 @@ from veltrix.services.notification.mail.custom_text_language import (
     render_custom_template,
     variables_in,
 )
-from veltrix.services.notification.mail.mime import BLANK_END, BLANK_START, EncodedTemplate, blank, clean
+from veltrix.services.notification.mail.mime import BLANK_END, BLANK_START, TextWithBlanks, blank, clean
 
 _log = get_logger("notification")
 
@@ -186,9 +186,9 @@ class CustomText:
             self.render(values)
 
     def render(self, values: Mapping[str, Any]) -> MailText:
-        """Render and encode the template. `values` are the same for all recipients."""
+        """Render the template. `values` are the same for all recipients."""
         subject, text, html = self.with_blanks(values)
-        return MailText(subject, EncodedTemplate(text), EncodedTemplate(html))
+        return MailText(subject, TextWithBlanks(text), TextWithBlanks(html))
 
     def with_blanks(self, values: Mapping[str, Any]) -> tuple[str, str, str]:
         """The subject, plain text and HTML, with blanks for the personal values."""

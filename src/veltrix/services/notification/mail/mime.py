@@ -1,11 +1,4 @@
-"""Encodes the parts of a mail: texts, headers and attachments.
-
-Thousands of mails share a text such as "Hello <name>, here is your ticket". `EncodedTemplate` encodes the
-literal parts once as quoted-printable (RFC 2045), so that each mail only encodes the name.
-
-An encoded line may have at most 76 characters. Each part therefore carries the lengths of its first and last
-line. Where two parts would make a line too long, they are joined by a soft line break, which readers remove.
-"""
+"""Encodes the parts of a mail: texts, headers and attachments."""
 
 from __future__ import annotations
 
@@ -22,8 +15,6 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.formats.formatting.sanitizing import composed, is_right_to_left, sanitize_line
 
-LINE_MAX_CHARS: Final = 76  # RFC 2045, 6.7 (5): an encoded line, without its CRLF
-SOFT_BREAK: Final = "=\r\n"
 BASE64_LINE_BYTES: Final = 57
 """The number of input bytes that fill one base64 line of 76 characters."""
 
@@ -33,101 +24,38 @@ BLANK_START: Final = "\ue000"
 BLANK_END: Final = "\ue001"
 _BLANK: Final = re.compile(f"{BLANK_START}([a-z_]+){BLANK_END}")
 
-_PLAIN_QP: Final = re.compile(r"[!-<>-~](?:[ -<>-~]{0,70}[!-<>-~])?")
-"""A short line that encoding leaves unchanged: printable ASCII without `=`, and no space at either end."""
-_NEEDS_NO_ESCAPING: Final = re.compile(r"[!#-%(-;?-~](?:[ !#-%(-;?-~]{0,70}[!#-%(-;?-~])?")
-"""Like `_PLAIN_QP`, but also without the characters that HTML escapes: quotes, `&`, `<` and `>`."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
-# (quoted-printable text, length of the first line, length of the last line or None for a single line). This
-# is a plain tuple for speed, because each mail needs dozens.
-Encoded = tuple[str, int, int | None]
-NOTHING: Final[Encoded] = ("", 0, None)
+def quoted_printable(text: str) -> str:
+    """Encode a whole text as quoted-printable (RFC 2045), converting all line endings to CRLF."""
+    lines = text.encode().replace(b"\r\n", b"\n").replace(b"\r", b"\n")
+    return binascii.b2a_qp(lines).replace(b"\n", b"\r\n").decode("ascii")
 
 
-def encode_quoted_printable(text: str) -> Encoded:
-    """Encode text as quoted-printable, converting all line endings to CRLF."""
-    if not text:
-        return NOTHING
-    if _PLAIN_QP.fullmatch(text):
-        return text, len(text), None
-    lines = "\r\n".join(text.splitlines())
-    if text.endswith(("\n", "\r")):
-        lines += "\r\n"
-    raw = binascii.b2a_qp(lines.encode(), istext=True).decode("ascii")
-    return _reserve_soft_break(measure_lines(raw.replace("\r\n", "\n").replace("\n", "\r\n")))
+def plain_and_html(text: str, plain: str | None = None) -> tuple[str, str]:
+    """Return a value for a mail's plain text and for its HTML. `plain` replaces it in the plain text."""
+    return text if plain is None else plain, escape(text)
 
 
-def measure_lines(text: str) -> Encoded:
-    """Wrap quoted-printable text in an `Encoded` tuple by measuring its first and last line."""
-    end = text.find("\r\n")
-    if end < 0:
-        return text, len(text), None
-    return text, end, len(text) - text.rfind("\r\n") - 2
+class TextWithBlanks:
+    """A text that many mails share, such as "Hello <name>, here is your ticket"."""
 
-
-def _reserve_soft_break(value: Encoded) -> Encoded:
-    """Leave room for a soft break at the end, because the encoder may fill the last line completely."""
-    text, first_length, last_length = value
-    if (first_length if last_length is None else last_length) < LINE_MAX_CHARS:
-        return value
-    # Keep a final escape sequence (`=XX`) in one piece.
-    split_at = -3 if text[-3] == "=" else -1
-    return measure_lines(f"{text[:split_at]}{SOFT_BREAK}{text[split_at:]}")
-
-
-@lru_cache(maxsize=512)
-def _literal(text: str) -> Encoded:
-    """Encode a literal part of a template. The temporary "x" keeps a trailing space from being escaped."""
-    return measure_lines(encode_quoted_printable(text + "x")[0][:-1]) if text else NOTHING
-
-
-def encode_plain_and_html(text: str, plain: str | None = None) -> tuple[Encoded, Encoded]:
-    """Return the text encoded for a mail's plain text part and for its HTML part.
-
-    `plain` is an alternative for the plain text part. It is ignored if `text` needs no encoding.
-    """
-    if not text:
-        return NOTHING, NOTHING
-    if _NEEDS_NO_ESCAPING.fullmatch(text):
-        same = text, len(text), None
-        return same, same
-    return encode_quoted_printable(text if plain is None else plain), encode_quoted_printable(escape(text))
-
-
-class EncodedTemplate:
-    """A text with blanks whose literal parts are encoded."""
-
-    __slots__ = ("_blanks_and_literals", "_first_literal")
+    __slots__ = ("_pieces",)
 
     def __init__(self, text: str) -> None:
-        # After the first literal, the names of blanks and literals alternate.
-        first_literal, *pieces = _BLANK.split(text)
-        self._first_literal = _literal(first_literal)
-        self._blanks_and_literals = [
-            (name, _literal(piece)) for name, piece in zip(pieces[::2], pieces[1::2], strict=True)
-        ]
+        self._pieces = _BLANK.split(text)  # literal texts and the names of blanks alternate
 
     @property
     def blanks(self) -> frozenset[str]:
         """The names of its blanks."""
-        return frozenset(name for name, _ in self._blanks_and_literals)
+        return frozenset(self._pieces[1::2])
 
-    def fill(self, values: Mapping[str, Encoded]) -> str:
+    def fill(self, values: Mapping[str, str]) -> str:
         """The text with every blank filled. Raises `KeyError` for a blank without a value, which is a bug."""
-        text, first_length, last_length = self._first_literal
-        out = [text]
-        column = first_length if last_length is None else last_length
-        for name, literal in self._blanks_and_literals:
-            for text, first_length, last_length in (values[name], literal):
-                if text:
-                    if column and column + first_length >= LINE_MAX_CHARS:
-                        out.append(SOFT_BREAK)
-                        column = 0
-                    out.append(text)
-                    column = column + first_length if last_length is None else last_length
-        return "".join(out)
+        pieces = self._pieces.copy()
+        pieces[1::2] = [values[name] for name in pieces[1::2]]
+        return "".join(pieces)
 
 
 def blank(name: str) -> str:
@@ -223,8 +151,4 @@ def date_header(second: int) -> str:
 
 def base64_lines(raw: bytes) -> str:
     """Bytes as base64 in lines of 76 characters, each ended by CRLF."""
-    text = binascii.b2a_base64(raw, newline=False).decode("ascii")
-    return (
-        "\r\n".join([text[start : start + LINE_MAX_CHARS] for start in range(0, len(text), LINE_MAX_CHARS)])
-        + "\r\n"
-    )
+    return base64.encodebytes(raw).decode().replace("\n", "\r\n")

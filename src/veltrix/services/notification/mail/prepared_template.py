@@ -66,13 +66,12 @@ from veltrix.services.notification.mail.composition import (
     personal_headers,
 )
 from veltrix.services.notification.mail.custom_texts import CustomText
-from veltrix.services.notification.mail.mime import clean, encode_plain_and_html
+from veltrix.services.notification.mail.mime import clean, plain_and_html
 from veltrix.services.notification.mail.ticket_lines import (
     Balance,
     Lines,
     TicketLine,
     TicketLines,
-    encoded_ascii,
     with_one_code_per_group,
 )
 
@@ -104,7 +103,7 @@ class Details(NamedTuple):
 
 
 _NO_DETAILS: Final = Details()
-_NO_DRAW_ENTRY: Final = dict.fromkeys(("entry_id", "entry_code", "place"), mime.NOTHING)
+_NO_DRAW_ENTRY: Final = dict.fromkeys(("entry_id", "entry_code", "place"), "")
 """Empty values for the blanks about a draw."""
 
 
@@ -579,8 +578,8 @@ class PreparedTemplate:
         name = clean(personal.name) or personal.email
         pictures: list[str] = []
         amount = self._main_amount(personal.balance)
-        # Each blank gets two encoded values: one for the plain text part, and one for the HTML part.
-        plain = {"registration": encoded_ascii(personal.registration)}
+        # Each blank gets two values: one for the plain text part, and one for the HTML part.
+        plain = {"registration": personal.registration}
         html = dict(plain)
         payment_lines, ticket_lines = Lines(), Lines()
         if personal.missing_files:
@@ -591,24 +590,24 @@ class PreparedTemplate:
             self._add_custom_text_lines(ticket_lines, personal, pictures)
         elif self.layout.passes_tickets:
             self._add_built_in_text_lines(payment_lines, ticket_lines, personal, pictures)
-        plain["payment"], html["payment"] = payment_lines.encoded()
-        plain["seats"], html["seats"] = ticket_lines.encoded()
-        plain["amount"], html["amount"] = encode_plain_and_html(amount, amount.replace(NO_BREAK, " "))
-        plain["name"], html["name"] = encode_plain_and_html(name, mime.isolate_right_to_left(name))
-        plain["link"], html["link"] = encode_plain_and_html(personal.link)
-        plain["unsubscribe"], html["unsubscribe"] = encode_plain_and_html(personal.unsubscribe)
-        plain["giver"] = html["giver"] = plain["earlier"] = html["earlier"] = mime.NOTHING
-        plain["decline_note"] = html["decline_note"] = mime.NOTHING
+        plain["payment"], html["payment"] = payment_lines.joined()
+        plain["seats"], html["seats"] = ticket_lines.joined()
+        plain["amount"], html["amount"] = plain_and_html(amount, amount.replace(NO_BREAK, " "))
+        plain["name"], html["name"] = plain_and_html(name, mime.isolate_right_to_left(name))
+        plain["link"], html["link"] = plain_and_html(personal.link)
+        plain["unsubscribe"], html["unsubscribe"] = plain_and_html(personal.unsubscribe)
+        plain["giver"] = html["giver"] = plain["earlier"] = html["earlier"] = ""
+        plain["decline_note"] = html["decline_note"] = ""
         if personal.decline_note:
-            plain["decline_note"], html["decline_note"] = encode_plain_and_html(clean(personal.decline_note))
+            plain["decline_note"], html["decline_note"] = plain_and_html(clean(personal.decline_note))
         self._fill_in_draw_entry(personal, plain, html)
         if personal.earlier_registration_url:
-            plain["earlier"], html["earlier"] = encode_plain_and_html(personal.earlier_registration_url)
+            plain["earlier"], html["earlier"] = plain_and_html(personal.earlier_registration_url)
         if personal.giver_name:
             giver = clean(personal.giver_name)
-            plain["giver"], html["giver"] = encode_plain_and_html(giver, mime.isolate_right_to_left(giver))
+            plain["giver"], html["giver"] = plain_and_html(giver, mime.isolate_right_to_left(giver))
         deadline = self._deadline(personal.deadline_ms) if personal.deadline_ms else ""
-        plain["deadline"], html["deadline"] = encode_plain_and_html(deadline, deadline.replace(NO_BREAK, " "))
+        plain["deadline"], html["deadline"] = plain_and_html(deadline, deadline.replace(NO_BREAK, " "))
         headers = self._headers
         subject = self._text.subject
         # The subject still contains a blank, for the recipient's amount.
@@ -647,15 +646,15 @@ class PreparedTemplate:
         return [file._replace(name=f"slot-{file.name}") for file in files]
 
     def _fill_in_draw_entry(
-        self, personal: PersonalValues, plain: dict[str, mime.Encoded], html: dict[str, mime.Encoded]
+        self, personal: PersonalValues, plain: dict[str, str], html: dict[str, str]
     ) -> None:
         if not personal.entry_id:
             plain.update(_NO_DRAW_ENTRY)
             html.update(_NO_DRAW_ENTRY)
             return
-        plain["entry_id"], html["entry_id"] = encode_plain_and_html(personal.entry_id)
-        plain["entry_code"], html["entry_code"] = encode_plain_and_html(short_entry(personal.entry_id))
-        plain["place"], html["place"] = encode_plain_and_html(
+        plain["entry_id"], html["entry_id"] = plain_and_html(personal.entry_id)
+        plain["entry_code"], html["entry_code"] = plain_and_html(short_entry(personal.entry_id))
+        plain["place"], html["place"] = plain_and_html(
             self._fmt.count(personal.draw_rank) if personal.draw_rank else ""
         )
 

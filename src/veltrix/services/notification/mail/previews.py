@@ -60,7 +60,7 @@ from veltrix.services.notification.mail.custom_texts import (
     status_of,
 )
 from veltrix.services.notification.mail.messages import MessageTexts, compile_message
-from veltrix.services.notification.mail.mime import clean, encode_quoted_printable, fill_blanks
+from veltrix.services.notification.mail.mime import clean, fill_blanks
 from veltrix.services.notification.mail.news import news_letter, news_words
 from veltrix.services.notification.mail.prepared_template import (
     Details,
@@ -354,13 +354,7 @@ class TemplatePreviews:
             in_one_file=letter.has_one_calendar_file,
         )
         attachments = [calendar_part(file) for file in files]
-        return compose(
-            headers,
-            encode_quoted_printable(letter.text)[0],
-            encode_quoted_printable(letter.html)[0],
-            (),
-            attachments,
-        )
+        return compose(headers, letter.text, letter.html, (), attachments)
 
     def _template(
         self, draft: Draft, event: Event, custom: CustomText | None, branding: Branding = NO_BRANDING

@@ -1,9 +1,9 @@
 """Renders the part of a mail that lists the recipient's tickets, add-ons, prices and payment instructions.
 
 The caller describes the tickets as `TicketLine`s and the money as a `Balance`. `TicketLines` appends them to
-a `Lines` buffer, both as plain text and as HTML table rows, already encoded for MIME. Thousands of mails
-share a line such as "Standard, €20", so it is rendered once and cached, with placeholders for the attendee
-and the ticket code. A label is the key of a translated text, and `minor` amounts are in cents or the like.
+a `Lines` buffer, both as plain text and as HTML table rows. Thousands of mails share a line such as
+"Standard, €20", so it is rendered once and cached, with placeholders for the attendee and the ticket code. A
+label is the key of a translated text, and `minor` amounts are in cents or the like.
 """
 
 from __future__ import annotations
@@ -44,12 +44,7 @@ from veltrix.ports.notification.attachments import Attachment
 from veltrix.ports.presentation import Instruction
 from veltrix.services.notification.mail import mime
 from veltrix.services.notification.mail.built_in_texts import BuiltInTexts, MailText
-from veltrix.services.notification.mail.mime import (
-    clean,
-    encode_plain_and_html,
-    encode_quoted_printable,
-    measure_lines,
-)
+from veltrix.services.notification.mail.mime import clean, plain_and_html
 
 _ROWS_MAX: Final = 500  # size limit of each cache of rendered lines
 _MAIN_AMOUNTS: Final = ("refunded", "at_door", "due", "refund", "undecided")
@@ -262,7 +257,7 @@ def _reference(registration: Registration, buyer: BuyerContact | None) -> str:
 
 
 class Lines:
-    """Encoded lines of plain text, and the same as rows of an HTML table."""
+    """Lines of plain text, and the same as rows of an HTML table."""
 
     __slots__ = ("html", "text")
 
@@ -271,17 +266,15 @@ class Lines:
         self.html: list[str] = []
 
     def add(self, template: MailText, **values: str) -> None:
-        both = {
-            name: encode_plain_and_html(value, value.replace(NO_BREAK, " ")) for name, value in values.items()
-        }
+        both = {name: plain_and_html(value, value.replace(NO_BREAK, " ")) for name, value in values.items()}
         self.text.append(template.text.fill({name: plain for name, (plain, _) in both.items()}))
         self.html.append(template.html.fill({name: html for name, (_, html) in both.items()}))
 
     def new_paragraph(self) -> None:
-        self.text.append("\r\n")
+        self.text.append("\n")
 
-    def encoded(self) -> tuple[mime.Encoded, mime.Encoded]:
-        return measure_lines("".join(self.text)), measure_lines("".join(self.html))
+    def joined(self) -> tuple[str, str]:
+        return "".join(self.text), "".join(self.html)
 
 
 class TicketLines:
@@ -330,27 +323,21 @@ class TicketLines:
         for ticket in _grouped(tickets):
             row = self._row(ticket)
             number = f" {ticket.position}" if ticket.position and len(tickets) > 1 else ""
-            values = {"number": encoded_ascii(number), "ticket_code": encoded_ascii(ticket.code)}
+            values = {"number": number, "ticket_code": ticket.code}
             if ticket.code and self._has_qr_codes:
                 content_id = f"ticket-{ticket.number}.{notice}@{self._domain}"
                 png = ticket_qr_code(self._base_url, self._event.id, ticket.code).png()
                 pictures.append(_inline_image_part(f"ticket-{ticket.number}", content_id, png))
-                values["picture"] = encode_quoted_printable(content_id)
+                values["picture"] = content_id
             attendee = clean(ticket.attendee)
-            values["attendee"], attendee_html = encode_plain_and_html(
-                attendee, mime.isolate_right_to_left(attendee)
-            )
+            values["attendee"], attendee_html = plain_and_html(attendee, mime.isolate_right_to_left(attendee))
             html_overrides = {"attendee": attendee_html}
             if ticket.seats:
                 seat = clean(ticket_seats_label(self._event.spec, ticket.seats, self._language))
-                values["seat"], html_overrides["seat"] = encode_plain_and_html(seat, seat)
+                values["seat"], html_overrides["seat"] = plain_and_html(seat)
             if ticket.addons:
-                plain, html = self._addons(ticket.addons)
-                values["addons"] = measure_lines(plain)
-                lines.text.append(row.text.fill(values))
-                values["addons"] = measure_lines(html)
-            else:
-                lines.text.append(row.text.fill(values))
+                values["addons"], html_overrides["addons"] = self._addons(ticket.addons)
+            lines.text.append(row.text.fill(values))
             values |= html_overrides
             lines.html.append(row.html.fill(values))
 
@@ -601,11 +588,6 @@ def _grouped(tickets: Sequence[TicketLine]) -> Iterator[TicketLine]:
                 yield member._replace(
                     ticket_kind="", price_minor=0, undiscounted_minor=0, status_label=status_label
                 )
-
-
-def encoded_ascii(text: str) -> mime.Encoded:
-    """Wrap a short generated ASCII text that needs no encoding."""
-    return text, len(text), None
 
 
 def _tax(event: Event, ticket_type: TicketType | None, key: _Row, language: str) -> str:
