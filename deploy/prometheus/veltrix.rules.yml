@@ -8,84 +8,67 @@ groups:
     labels:
       objective: accepted
   - record: veltrix:objective_errors:rate5m
-    expr: 'sum(rate(veltrix_http_requests_total{method=~"POST|PUT|PATCH|DELETE", status="5xx"}[5m]))
-
-      or 0 * sum(rate(veltrix_http_requests_total{method=~"POST|PUT|PATCH|DELETE"}[5m]))'
+    expr: |-
+      sum(rate(veltrix_http_requests_total{method=~"POST|PUT|PATCH|DELETE", status="5xx"}[5m]))
+      or 0 * sum(rate(veltrix_http_requests_total{method=~"POST|PUT|PATCH|DELETE"}[5m]))
     labels:
       objective: accepted
   - record: veltrix:objective_burn:rate5m
-    expr: 'veltrix:objective_errors:rate5m{objective="accepted"}
-
+    expr: |-
+      veltrix:objective_errors:rate5m{objective="accepted"}
       / (veltrix:objective_events:rate5m{objective="accepted"} > 0)
-
-      / 0.0001'
+      / 0.0001
     labels:
       objective: accepted
   - record: veltrix:objective_burn:rate30m
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[30m])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="accepted"}[30m])
-      > 0)
-
-      / 0.0001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[30m])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="accepted"}[30m]) > 0)
+      / 0.0001
     labels:
       objective: accepted
   - record: veltrix:objective_burn:rate1h
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[1h])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="accepted"}[1h])
-      > 0)
-
-      / 0.0001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[1h])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="accepted"}[1h]) > 0)
+      / 0.0001
     labels:
       objective: accepted
   - record: veltrix:objective_burn:rate2h
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[2h])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="accepted"}[2h])
-      > 0)
-
-      / 0.0001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[2h])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="accepted"}[2h]) > 0)
+      / 0.0001
     labels:
       objective: accepted
   - record: veltrix:objective_burn:rate6h
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[6h])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="accepted"}[6h])
-      > 0)
-
-      / 0.0001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[6h])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="accepted"}[6h]) > 0)
+      / 0.0001
     labels:
       objective: accepted
   - record: veltrix:objective_burn:rate1d
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[1d])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="accepted"}[1d])
-      > 0)
-
-      / 0.0001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[1d])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="accepted"}[1d]) > 0)
+      / 0.0001
     labels:
       objective: accepted
   - record: veltrix:objective_burn:rate3d
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[3d])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="accepted"}[3d])
-      > 0)
-
-      / 0.0001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[3d])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="accepted"}[3d]) > 0)
+      / 0.0001
     labels:
       objective: accepted
   - record: veltrix:objective_budget_left:ratio30d
-    expr: '1 - (
-
+    expr: |-
+      1 - (
       avg_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[30d])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="accepted"}[30d])
-      > 0)
-
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="accepted"}[30d]) > 0)
       / 0.0001
-
-      )'
+      )
     labels:
       objective: accepted
   - record: veltrix:objective_events:rate5m
@@ -93,84 +76,67 @@ groups:
     labels:
       objective: decided
   - record: veltrix:objective_errors:rate5m
-    expr: 'clamp_min(sum(rate(veltrix_decision_seconds_count[5m]))
-
-      - sum(rate(veltrix_decision_seconds_bucket{le="1.0"}[5m])), 0)'
+    expr: |-
+      clamp_min(sum(rate(veltrix_decision_seconds_count[5m]))
+      - sum(rate(veltrix_decision_seconds_bucket{le="1.0"}[5m])), 0)
     labels:
       objective: decided
   - record: veltrix:objective_burn:rate5m
-    expr: 'veltrix:objective_errors:rate5m{objective="decided"}
-
+    expr: |-
+      veltrix:objective_errors:rate5m{objective="decided"}
       / (veltrix:objective_events:rate5m{objective="decided"} > 0)
-
-      / 0.001'
+      / 0.001
     labels:
       objective: decided
   - record: veltrix:objective_burn:rate30m
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="decided"}[30m])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="decided"}[30m])
-      > 0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="decided"}[30m])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="decided"}[30m]) > 0)
+      / 0.001
     labels:
       objective: decided
   - record: veltrix:objective_burn:rate1h
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="decided"}[1h])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="decided"}[1h]) >
-      0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="decided"}[1h])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="decided"}[1h]) > 0)
+      / 0.001
     labels:
       objective: decided
   - record: veltrix:objective_burn:rate2h
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="decided"}[2h])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="decided"}[2h]) >
-      0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="decided"}[2h])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="decided"}[2h]) > 0)
+      / 0.001
     labels:
       objective: decided
   - record: veltrix:objective_burn:rate6h
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="decided"}[6h])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="decided"}[6h]) >
-      0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="decided"}[6h])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="decided"}[6h]) > 0)
+      / 0.001
     labels:
       objective: decided
   - record: veltrix:objective_burn:rate1d
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="decided"}[1d])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="decided"}[1d]) >
-      0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="decided"}[1d])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="decided"}[1d]) > 0)
+      / 0.001
     labels:
       objective: decided
   - record: veltrix:objective_burn:rate3d
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="decided"}[3d])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="decided"}[3d]) >
-      0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="decided"}[3d])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="decided"}[3d]) > 0)
+      / 0.001
     labels:
       objective: decided
   - record: veltrix:objective_budget_left:ratio30d
-    expr: '1 - (
-
+    expr: |-
+      1 - (
       avg_over_time(veltrix:objective_errors:rate5m{objective="decided"}[30d])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="decided"}[30d])
-      > 0)
-
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="decided"}[30d]) > 0)
       / 0.001
-
-      )'
+      )
     labels:
       objective: decided
   - record: veltrix:objective_events:rate5m
@@ -178,84 +144,67 @@ groups:
     labels:
       objective: notices
   - record: veltrix:objective_errors:rate5m
-    expr: 'clamp_min(sum(rate(veltrix_notice_delivery_seconds_count[5m]))
-
-      - sum(rate(veltrix_notice_delivery_seconds_bucket{le="60.0"}[5m])), 0)'
+    expr: |-
+      clamp_min(sum(rate(veltrix_notice_delivery_seconds_count[5m]))
+      - sum(rate(veltrix_notice_delivery_seconds_bucket{le="60.0"}[5m])), 0)
     labels:
       objective: notices
   - record: veltrix:objective_burn:rate5m
-    expr: 'veltrix:objective_errors:rate5m{objective="notices"}
-
+    expr: |-
+      veltrix:objective_errors:rate5m{objective="notices"}
       / (veltrix:objective_events:rate5m{objective="notices"} > 0)
-
-      / 0.001'
+      / 0.001
     labels:
       objective: notices
   - record: veltrix:objective_burn:rate30m
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="notices"}[30m])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="notices"}[30m])
-      > 0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="notices"}[30m])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="notices"}[30m]) > 0)
+      / 0.001
     labels:
       objective: notices
   - record: veltrix:objective_burn:rate1h
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="notices"}[1h])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="notices"}[1h]) >
-      0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="notices"}[1h])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="notices"}[1h]) > 0)
+      / 0.001
     labels:
       objective: notices
   - record: veltrix:objective_burn:rate2h
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="notices"}[2h])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="notices"}[2h]) >
-      0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="notices"}[2h])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="notices"}[2h]) > 0)
+      / 0.001
     labels:
       objective: notices
   - record: veltrix:objective_burn:rate6h
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="notices"}[6h])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="notices"}[6h]) >
-      0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="notices"}[6h])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="notices"}[6h]) > 0)
+      / 0.001
     labels:
       objective: notices
   - record: veltrix:objective_burn:rate1d
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="notices"}[1d])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="notices"}[1d]) >
-      0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="notices"}[1d])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="notices"}[1d]) > 0)
+      / 0.001
     labels:
       objective: notices
   - record: veltrix:objective_burn:rate3d
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="notices"}[3d])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="notices"}[3d]) >
-      0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="notices"}[3d])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="notices"}[3d]) > 0)
+      / 0.001
     labels:
       objective: notices
   - record: veltrix:objective_budget_left:ratio30d
-    expr: '1 - (
-
+    expr: |-
+      1 - (
       avg_over_time(veltrix:objective_errors:rate5m{objective="notices"}[30d])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="notices"}[30d])
-      > 0)
-
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="notices"}[30d]) > 0)
       / 0.001
-
-      )'
+      )
     labels:
       objective: notices
   - record: veltrix:objective_events:rate5m
@@ -267,73 +216,61 @@ groups:
     labels:
       objective: pages
   - record: veltrix:objective_burn:rate5m
-    expr: 'veltrix:objective_errors:rate5m{objective="pages"}
-
+    expr: |-
+      veltrix:objective_errors:rate5m{objective="pages"}
       / (veltrix:objective_events:rate5m{objective="pages"} > 0)
-
-      / 0.0001'
+      / 0.0001
     labels:
       objective: pages
   - record: veltrix:objective_burn:rate30m
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[30m])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[30m]) >
-      0)
-
-      / 0.0001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[30m])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[30m]) > 0)
+      / 0.0001
     labels:
       objective: pages
   - record: veltrix:objective_burn:rate1h
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[1h])
-
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[1h])
       / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[1h]) > 0)
-
-      / 0.0001'
+      / 0.0001
     labels:
       objective: pages
   - record: veltrix:objective_burn:rate2h
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[2h])
-
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[2h])
       / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[2h]) > 0)
-
-      / 0.0001'
+      / 0.0001
     labels:
       objective: pages
   - record: veltrix:objective_burn:rate6h
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[6h])
-
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[6h])
       / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[6h]) > 0)
-
-      / 0.0001'
+      / 0.0001
     labels:
       objective: pages
   - record: veltrix:objective_burn:rate1d
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[1d])
-
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[1d])
       / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[1d]) > 0)
-
-      / 0.0001'
+      / 0.0001
     labels:
       objective: pages
   - record: veltrix:objective_burn:rate3d
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[3d])
-
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[3d])
       / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[3d]) > 0)
-
-      / 0.0001'
+      / 0.0001
     labels:
       objective: pages
   - record: veltrix:objective_budget_left:ratio30d
-    expr: '1 - (
-
+    expr: |-
+      1 - (
       avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[30d])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[30d]) >
-      0)
-
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[30d]) > 0)
       / 0.0001
-
-      )'
+      )
     labels:
       objective: pages
   - record: veltrix:objective_events:rate5m
@@ -345,439 +282,325 @@ groups:
     labels:
       objective: waiting
   - record: veltrix:objective_burn:rate5m
-    expr: 'veltrix:objective_errors:rate5m{objective="waiting"}
-
+    expr: |-
+      veltrix:objective_errors:rate5m{objective="waiting"}
       / (veltrix:objective_events:rate5m{objective="waiting"} > 0)
-
-      / 0.001'
+      / 0.001
     labels:
       objective: waiting
   - record: veltrix:objective_burn:rate30m
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[30m])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[30m])
-      > 0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[30m])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[30m]) > 0)
+      / 0.001
     labels:
       objective: waiting
   - record: veltrix:objective_burn:rate1h
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[1h])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[1h]) >
-      0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[1h])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[1h]) > 0)
+      / 0.001
     labels:
       objective: waiting
   - record: veltrix:objective_burn:rate2h
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[2h])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[2h]) >
-      0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[2h])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[2h]) > 0)
+      / 0.001
     labels:
       objective: waiting
   - record: veltrix:objective_burn:rate6h
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[6h])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[6h]) >
-      0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[6h])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[6h]) > 0)
+      / 0.001
     labels:
       objective: waiting
   - record: veltrix:objective_burn:rate1d
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[1d])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[1d]) >
-      0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[1d])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[1d]) > 0)
+      / 0.001
     labels:
       objective: waiting
   - record: veltrix:objective_burn:rate3d
-    expr: 'avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[3d])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[3d]) >
-      0)
-
-      / 0.001'
+    expr: |-
+      avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[3d])
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[3d]) > 0)
+      / 0.001
     labels:
       objective: waiting
   - record: veltrix:objective_budget_left:ratio30d
-    expr: '1 - (
-
+    expr: |-
+      1 - (
       avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[30d])
-
-      / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[30d])
-      > 0)
-
+      / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[30d]) > 0)
       / 0.001
-
-      )'
+      )
     labels:
       objective: waiting
 - name: veltrix-objectives-alerts
   interval: 30s
   rules:
   - alert: VeltrixAcceptedBudgetBurns
-    expr: 'veltrix:objective_burn:rate1h{objective="accepted"} > 14.4
-
+    expr: |-
+      veltrix:objective_burn:rate1h{objective="accepted"} > 14.4
       and veltrix:objective_burn:rate5m{objective="accepted"} > 14.4
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[1h])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[1h]) * 30 >= 5
     for: 2m
     labels:
       severity: critical
       window: 1h
     annotations:
-      summary: 'The error budget of “accepted” is used up too fast: 99.99 % of requests
-        that ask for something are answered without an error of ours.'
-      description: Over the last 1h and the last 5m, requests were answered with 5xx
-        so often that the budget of 30 days goes {{ printf "%.1f" $value }} times
-        too fast.
+      summary: 'The error budget of “accepted” is used up too fast: 99.99 % of requests that ask for something are answered without an error of ours.'
+      description: Over the last 1h and the last 5m, requests were answered with 5xx so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixacceptedbudgetburns
   - alert: VeltrixAcceptedBudgetBurns
-    expr: 'veltrix:objective_burn:rate6h{objective="accepted"} > 6
-
+    expr: |-
+      veltrix:objective_burn:rate6h{objective="accepted"} > 6
       and veltrix:objective_burn:rate30m{objective="accepted"} > 6
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[6h])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[6h]) * 30 >= 5
     for: 5m
     labels:
       severity: critical
       window: 6h
     annotations:
-      summary: 'The error budget of “accepted” is used up too fast: 99.99 % of requests
-        that ask for something are answered without an error of ours.'
-      description: Over the last 6h and the last 30m, requests were answered with
-        5xx so often that the budget of 30 days goes {{ printf "%.1f" $value }} times
-        too fast.
+      summary: 'The error budget of “accepted” is used up too fast: 99.99 % of requests that ask for something are answered without an error of ours.'
+      description: Over the last 6h and the last 30m, requests were answered with 5xx so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixacceptedbudgetburns
   - alert: VeltrixAcceptedBudgetBurns
-    expr: 'veltrix:objective_burn:rate1d{objective="accepted"} > 3
-
+    expr: |-
+      veltrix:objective_burn:rate1d{objective="accepted"} > 3
       and veltrix:objective_burn:rate2h{objective="accepted"} > 3
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[1d])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[1d]) * 30 >= 5
     for: 15m
     labels:
       severity: warning
       window: 1d
     annotations:
-      summary: 'The error budget of “accepted” is used up too fast: 99.99 % of requests
-        that ask for something are answered without an error of ours.'
-      description: Over the last 1d and the last 2h, requests were answered with 5xx
-        so often that the budget of 30 days goes {{ printf "%.1f" $value }} times
-        too fast.
+      summary: 'The error budget of “accepted” is used up too fast: 99.99 % of requests that ask for something are answered without an error of ours.'
+      description: Over the last 1d and the last 2h, requests were answered with 5xx so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixacceptedbudgetburns
   - alert: VeltrixAcceptedBudgetBurns
-    expr: 'veltrix:objective_burn:rate3d{objective="accepted"} > 1
-
+    expr: |-
+      veltrix:objective_burn:rate3d{objective="accepted"} > 1
       and veltrix:objective_burn:rate6h{objective="accepted"} > 1
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[3d])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="accepted"}[3d]) * 30 >= 5
     for: 1h
     labels:
       severity: warning
       window: 3d
     annotations:
-      summary: 'The error budget of “accepted” is used up too fast: 99.99 % of requests
-        that ask for something are answered without an error of ours.'
-      description: Over the last 3d and the last 6h, requests were answered with 5xx
-        so often that the budget of 30 days goes {{ printf "%.1f" $value }} times
-        too fast.
+      summary: 'The error budget of “accepted” is used up too fast: 99.99 % of requests that ask for something are answered without an error of ours.'
+      description: Over the last 3d and the last 6h, requests were answered with 5xx so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixacceptedbudgetburns
   - alert: VeltrixDecidedBudgetBurns
-    expr: 'veltrix:objective_burn:rate1h{objective="decided"} > 14.4
-
+    expr: |-
+      veltrix:objective_burn:rate1h{objective="decided"} > 14.4
       and veltrix:objective_burn:rate5m{objective="decided"} > 14.4
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="decided"}[1h])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="decided"}[1h]) * 30 >= 5
     for: 2m
     labels:
       severity: critical
       window: 1h
     annotations:
-      summary: 'The error budget of “decided” is used up too fast: 99.9 % of commands
-        are decided, and their facts published, within 1 s.'
-      description: Over the last 1h and the last 5m, commands took longer than 1 s
-        so often that the budget of 30 days goes {{ printf "%.1f" $value }} times
-        too fast.
+      summary: 'The error budget of “decided” is used up too fast: 99.9 % of commands are decided, and their facts published, within 1 s.'
+      description: Over the last 1h and the last 5m, commands took longer than 1 s so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixdecidedbudgetburns
   - alert: VeltrixDecidedBudgetBurns
-    expr: 'veltrix:objective_burn:rate6h{objective="decided"} > 6
-
+    expr: |-
+      veltrix:objective_burn:rate6h{objective="decided"} > 6
       and veltrix:objective_burn:rate30m{objective="decided"} > 6
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="decided"}[6h])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="decided"}[6h]) * 30 >= 5
     for: 5m
     labels:
       severity: critical
       window: 6h
     annotations:
-      summary: 'The error budget of “decided” is used up too fast: 99.9 % of commands
-        are decided, and their facts published, within 1 s.'
-      description: Over the last 6h and the last 30m, commands took longer than 1
-        s so often that the budget of 30 days goes {{ printf "%.1f" $value }} times
-        too fast.
+      summary: 'The error budget of “decided” is used up too fast: 99.9 % of commands are decided, and their facts published, within 1 s.'
+      description: Over the last 6h and the last 30m, commands took longer than 1 s so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixdecidedbudgetburns
   - alert: VeltrixDecidedBudgetBurns
-    expr: 'veltrix:objective_burn:rate1d{objective="decided"} > 3
-
+    expr: |-
+      veltrix:objective_burn:rate1d{objective="decided"} > 3
       and veltrix:objective_burn:rate2h{objective="decided"} > 3
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="decided"}[1d])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="decided"}[1d]) * 30 >= 5
     for: 15m
     labels:
       severity: warning
       window: 1d
     annotations:
-      summary: 'The error budget of “decided” is used up too fast: 99.9 % of commands
-        are decided, and their facts published, within 1 s.'
-      description: Over the last 1d and the last 2h, commands took longer than 1 s
-        so often that the budget of 30 days goes {{ printf "%.1f" $value }} times
-        too fast.
+      summary: 'The error budget of “decided” is used up too fast: 99.9 % of commands are decided, and their facts published, within 1 s.'
+      description: Over the last 1d and the last 2h, commands took longer than 1 s so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixdecidedbudgetburns
   - alert: VeltrixDecidedBudgetBurns
-    expr: 'veltrix:objective_burn:rate3d{objective="decided"} > 1
-
+    expr: |-
+      veltrix:objective_burn:rate3d{objective="decided"} > 1
       and veltrix:objective_burn:rate6h{objective="decided"} > 1
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="decided"}[3d])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="decided"}[3d]) * 30 >= 5
     for: 1h
     labels:
       severity: warning
       window: 3d
     annotations:
-      summary: 'The error budget of “decided” is used up too fast: 99.9 % of commands
-        are decided, and their facts published, within 1 s.'
-      description: Over the last 3d and the last 6h, commands took longer than 1 s
-        so often that the budget of 30 days goes {{ printf "%.1f" $value }} times
-        too fast.
+      summary: 'The error budget of “decided” is used up too fast: 99.9 % of commands are decided, and their facts published, within 1 s.'
+      description: Over the last 3d and the last 6h, commands took longer than 1 s so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixdecidedbudgetburns
   - alert: VeltrixNoticesBudgetBurns
-    expr: 'veltrix:objective_burn:rate1h{objective="notices"} > 14.4
-
+    expr: |-
+      veltrix:objective_burn:rate1h{objective="notices"} > 14.4
       and veltrix:objective_burn:rate5m{objective="notices"} > 14.4
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="notices"}[1h])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="notices"}[1h]) * 30 >= 5
     for: 2m
     labels:
       severity: critical
       window: 1h
     annotations:
-      summary: 'The error budget of “notices” is used up too fast: 99.9 % of notices
-        are accepted by their channel within 60 s of the command.'
-      description: Over the last 1h and the last 5m, notices took longer than 60 s
-        so often that the budget of 30 days goes {{ printf "%.1f" $value }} times
-        too fast.
+      summary: 'The error budget of “notices” is used up too fast: 99.9 % of notices are accepted by their channel within 60 s of the command.'
+      description: Over the last 1h and the last 5m, notices took longer than 60 s so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixnoticesbudgetburns
   - alert: VeltrixNoticesBudgetBurns
-    expr: 'veltrix:objective_burn:rate6h{objective="notices"} > 6
-
+    expr: |-
+      veltrix:objective_burn:rate6h{objective="notices"} > 6
       and veltrix:objective_burn:rate30m{objective="notices"} > 6
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="notices"}[6h])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="notices"}[6h]) * 30 >= 5
     for: 5m
     labels:
       severity: critical
       window: 6h
     annotations:
-      summary: 'The error budget of “notices” is used up too fast: 99.9 % of notices
-        are accepted by their channel within 60 s of the command.'
-      description: Over the last 6h and the last 30m, notices took longer than 60
-        s so often that the budget of 30 days goes {{ printf "%.1f" $value }} times
-        too fast.
+      summary: 'The error budget of “notices” is used up too fast: 99.9 % of notices are accepted by their channel within 60 s of the command.'
+      description: Over the last 6h and the last 30m, notices took longer than 60 s so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixnoticesbudgetburns
   - alert: VeltrixNoticesBudgetBurns
-    expr: 'veltrix:objective_burn:rate1d{objective="notices"} > 3
-
+    expr: |-
+      veltrix:objective_burn:rate1d{objective="notices"} > 3
       and veltrix:objective_burn:rate2h{objective="notices"} > 3
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="notices"}[1d])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="notices"}[1d]) * 30 >= 5
     for: 15m
     labels:
       severity: warning
       window: 1d
     annotations:
-      summary: 'The error budget of “notices” is used up too fast: 99.9 % of notices
-        are accepted by their channel within 60 s of the command.'
-      description: Over the last 1d and the last 2h, notices took longer than 60 s
-        so often that the budget of 30 days goes {{ printf "%.1f" $value }} times
-        too fast.
+      summary: 'The error budget of “notices” is used up too fast: 99.9 % of notices are accepted by their channel within 60 s of the command.'
+      description: Over the last 1d and the last 2h, notices took longer than 60 s so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixnoticesbudgetburns
   - alert: VeltrixNoticesBudgetBurns
-    expr: 'veltrix:objective_burn:rate3d{objective="notices"} > 1
-
+    expr: |-
+      veltrix:objective_burn:rate3d{objective="notices"} > 1
       and veltrix:objective_burn:rate6h{objective="notices"} > 1
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="notices"}[3d])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="notices"}[3d]) * 30 >= 5
     for: 1h
     labels:
       severity: warning
       window: 3d
     annotations:
-      summary: 'The error budget of “notices” is used up too fast: 99.9 % of notices
-        are accepted by their channel within 60 s of the command.'
-      description: Over the last 3d and the last 6h, notices took longer than 60 s
-        so often that the budget of 30 days goes {{ printf "%.1f" $value }} times
-        too fast.
+      summary: 'The error budget of “notices” is used up too fast: 99.9 % of notices are accepted by their channel within 60 s of the command.'
+      description: Over the last 3d and the last 6h, notices took longer than 60 s so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixnoticesbudgetburns
   - alert: VeltrixPagesBudgetBurns
-    expr: 'veltrix:objective_burn:rate1h{objective="pages"} > 14.4
-
+    expr: |-
+      veltrix:objective_burn:rate1h{objective="pages"} > 14.4
       and veltrix:objective_burn:rate5m{objective="pages"} > 14.4
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="pages"}[1h]) *
-      30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="pages"}[1h]) * 30 >= 5
     for: 2m
     labels:
       severity: critical
       window: 1h
     annotations:
-      summary: 'The error budget of “pages” is used up too fast: 99.99 % of pages
-        and forms get no error page.'
-      description: Over the last 1h and the last 5m, visitors got error pages so often
-        that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
+      summary: 'The error budget of “pages” is used up too fast: 99.99 % of pages and forms get no error page.'
+      description: Over the last 1h and the last 5m, visitors got error pages so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixpagesbudgetburns
   - alert: VeltrixPagesBudgetBurns
-    expr: 'veltrix:objective_burn:rate6h{objective="pages"} > 6
-
+    expr: |-
+      veltrix:objective_burn:rate6h{objective="pages"} > 6
       and veltrix:objective_burn:rate30m{objective="pages"} > 6
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="pages"}[6h]) *
-      30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="pages"}[6h]) * 30 >= 5
     for: 5m
     labels:
       severity: critical
       window: 6h
     annotations:
-      summary: 'The error budget of “pages” is used up too fast: 99.99 % of pages
-        and forms get no error page.'
-      description: Over the last 6h and the last 30m, visitors got error pages so
-        often that the budget of 30 days goes {{ printf "%.1f" $value }} times too
-        fast.
+      summary: 'The error budget of “pages” is used up too fast: 99.99 % of pages and forms get no error page.'
+      description: Over the last 6h and the last 30m, visitors got error pages so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixpagesbudgetburns
   - alert: VeltrixPagesBudgetBurns
-    expr: 'veltrix:objective_burn:rate1d{objective="pages"} > 3
-
+    expr: |-
+      veltrix:objective_burn:rate1d{objective="pages"} > 3
       and veltrix:objective_burn:rate2h{objective="pages"} > 3
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="pages"}[1d]) *
-      30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="pages"}[1d]) * 30 >= 5
     for: 15m
     labels:
       severity: warning
       window: 1d
     annotations:
-      summary: 'The error budget of “pages” is used up too fast: 99.99 % of pages
-        and forms get no error page.'
-      description: Over the last 1d and the last 2h, visitors got error pages so often
-        that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
+      summary: 'The error budget of “pages” is used up too fast: 99.99 % of pages and forms get no error page.'
+      description: Over the last 1d and the last 2h, visitors got error pages so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixpagesbudgetburns
   - alert: VeltrixPagesBudgetBurns
-    expr: 'veltrix:objective_burn:rate3d{objective="pages"} > 1
-
+    expr: |-
+      veltrix:objective_burn:rate3d{objective="pages"} > 1
       and veltrix:objective_burn:rate6h{objective="pages"} > 1
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="pages"}[3d]) *
-      30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="pages"}[3d]) * 30 >= 5
     for: 1h
     labels:
       severity: warning
       window: 3d
     annotations:
-      summary: 'The error budget of “pages” is used up too fast: 99.99 % of pages
-        and forms get no error page.'
-      description: Over the last 3d and the last 6h, visitors got error pages so often
-        that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
+      summary: 'The error budget of “pages” is used up too fast: 99.99 % of pages and forms get no error page.'
+      description: Over the last 3d and the last 6h, visitors got error pages so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixpagesbudgetburns
   - alert: VeltrixWaitingBudgetBurns
-    expr: 'veltrix:objective_burn:rate1h{objective="waiting"} > 14.4
-
+    expr: |-
+      veltrix:objective_burn:rate1h{objective="waiting"} > 14.4
       and veltrix:objective_burn:rate5m{objective="waiting"} > 14.4
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[1h])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[1h]) * 30 >= 5
     for: 2m
     labels:
       severity: critical
       window: 1h
     annotations:
-      summary: 'The error budget of “waiting” is used up too fast: 99.9 % of pages
-        and forms get no waiting page.'
-      description: Over the last 1h and the last 5m, visitors got waiting pages so
-        often that the budget of 30 days goes {{ printf "%.1f" $value }} times too
-        fast.
+      summary: 'The error budget of “waiting” is used up too fast: 99.9 % of pages and forms get no waiting page.'
+      description: Over the last 1h and the last 5m, visitors got waiting pages so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixwaitingbudgetburns
   - alert: VeltrixWaitingBudgetBurns
-    expr: 'veltrix:objective_burn:rate6h{objective="waiting"} > 6
-
+    expr: |-
+      veltrix:objective_burn:rate6h{objective="waiting"} > 6
       and veltrix:objective_burn:rate30m{objective="waiting"} > 6
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[6h])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[6h]) * 30 >= 5
     for: 5m
     labels:
       severity: critical
       window: 6h
     annotations:
-      summary: 'The error budget of “waiting” is used up too fast: 99.9 % of pages
-        and forms get no waiting page.'
-      description: Over the last 6h and the last 30m, visitors got waiting pages so
-        often that the budget of 30 days goes {{ printf "%.1f" $value }} times too
-        fast.
+      summary: 'The error budget of “waiting” is used up too fast: 99.9 % of pages and forms get no waiting page.'
+      description: Over the last 6h and the last 30m, visitors got waiting pages so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixwaitingbudgetburns
   - alert: VeltrixWaitingBudgetBurns
-    expr: 'veltrix:objective_burn:rate1d{objective="waiting"} > 3
-
+    expr: |-
+      veltrix:objective_burn:rate1d{objective="waiting"} > 3
       and veltrix:objective_burn:rate2h{objective="waiting"} > 3
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[1d])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[1d]) * 30 >= 5
     for: 15m
     labels:
       severity: warning
       window: 1d
     annotations:
-      summary: 'The error budget of “waiting” is used up too fast: 99.9 % of pages
-        and forms get no waiting page.'
-      description: Over the last 1d and the last 2h, visitors got waiting pages so
-        often that the budget of 30 days goes {{ printf "%.1f" $value }} times too
-        fast.
+      summary: 'The error budget of “waiting” is used up too fast: 99.9 % of pages and forms get no waiting page.'
+      description: Over the last 1d and the last 2h, visitors got waiting pages so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixwaitingbudgetburns
   - alert: VeltrixWaitingBudgetBurns
-    expr: 'veltrix:objective_burn:rate3d{objective="waiting"} > 1
-
+    expr: |-
+      veltrix:objective_burn:rate3d{objective="waiting"} > 1
       and veltrix:objective_burn:rate6h{objective="waiting"} > 1
-
-      and sum_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[3d])
-      * 30 >= 5'
+      and sum_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[3d]) * 30 >= 5
     for: 1h
     labels:
       severity: warning
       window: 3d
     annotations:
-      summary: 'The error budget of “waiting” is used up too fast: 99.9 % of pages
-        and forms get no waiting page.'
-      description: Over the last 3d and the last 6h, visitors got waiting pages so
-        often that the budget of 30 days goes {{ printf "%.1f" $value }} times too
-        fast.
+      summary: 'The error budget of “waiting” is used up too fast: 99.9 % of pages and forms get no waiting page.'
+      description: Over the last 3d and the last 6h, visitors got waiting pages so often that the budget of 30 days goes {{ printf "%.1f" $value }} times too fast.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixwaitingbudgetburns
 - name: veltrix-processes
   interval: 15s
@@ -789,8 +612,7 @@ groups:
       severity: critical
     annotations:
       summary: No process of a service answers.
-      description: Every process of {{ $labels.service }} is gone, or Prometheus cannot
-        reach it.
+      description: Every process of {{ $labels.service }} is gone, or Prometheus cannot reach it.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixservicegone
   - alert: VeltrixProcessDown
     expr: up{job="veltrix"} == 0
@@ -799,8 +621,7 @@ groups:
       severity: warning
     annotations:
       summary: A process does not answer.
-      description: '{{ $labels.instance }} ({{ $labels.service }}) has not answered
-        for a minute.'
+      description: '{{ $labels.instance }} ({{ $labels.service }}) has not answered for a minute.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixprocessdown
   - alert: VeltrixNotReady
     expr: veltrix_ready == 0
@@ -809,30 +630,25 @@ groups:
       severity: warning
     annotations:
       summary: A process runs but is not ready.
-      description: '{{ $labels.instance }} ({{ $labels.service }}) is not ready: {{
-        $labels.check }} is not so.'
+      description: '{{ $labels.instance }} ({{ $labels.service }}) is not ready: {{ $labels.check }} is not so.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixnotready
   - alert: VeltrixProblem
-    expr: max by (kind) (veltrix_problems{kind=~"database|payments|public_address"})
-      > 0
+    expr: max by (kind) (veltrix_problems{kind=~"database|payments|public_address"}) > 0
     for: 1m
     labels:
       severity: critical
     annotations:
       summary: One of the built-in checks reports a problem.
-      description: Its kind is {{ $labels.kind }}. veltrix doctor names the cause
-        and what to do.
+      description: Its kind is {{ $labels.kind }}. veltrix doctor names the cause and what to do.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixproblem
   - alert: VeltrixProblem
-    expr: max by (kind) (veltrix_problems{kind!~"database|payments|public_address|disk|stalled|other"})
-      > 0
+    expr: max by (kind) (veltrix_problems{kind!~"database|payments|public_address|disk|stalled|other"}) > 0
     for: 1m
     labels:
       severity: warning
     annotations:
       summary: One of the built-in checks reports a problem.
-      description: Its kind is {{ $labels.kind }}. veltrix doctor names the cause
-        and what to do.
+      description: Its kind is {{ $labels.kind }}. veltrix doctor names the cause and what to do.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixproblem
   - alert: VeltrixRestarts
     expr: changes(process_start_time_seconds{job="veltrix"}[15m]) >= 3
@@ -841,21 +657,16 @@ groups:
       severity: warning
     annotations:
       summary: A process restarts repeatedly.
-      description: '{{ $labels.instance }} ({{ $labels.service }}) started {{ $value
-        }} times within 15 minutes.'
+      description: '{{ $labels.instance }} ({{ $labels.service }}) started {{ $value }} times within 15 minutes.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixrestarts
   - alert: VeltrixEventLoopLag
-    expr: histogram_quantile(0.99, sum by (service, instance, le) (rate(veltrix_event_loop_lag_seconds_bucket[5m])))
-      > 0.25
+    expr: histogram_quantile(0.99, sum by (service, instance, le) (rate(veltrix_event_loop_lag_seconds_bucket[5m]))) > 0.25
     for: 5m
     labels:
       severity: warning
     annotations:
-      summary: 'The event loop is delayed: the process has more work than one core
-        can do.'
-      description: One moment in a hundred, {{ $labels.instance }} ({{ $labels.service
-        }}) is held up for {{ $value | humanizeDuration }}; whoever asks it waits
-        as long.
+      summary: 'The event loop is delayed: the process has more work than one core can do.'
+      description: One moment in a hundred, {{ $labels.instance }} ({{ $labels.service }}) is held up for {{ $value | humanizeDuration }}; whoever asks it waits as long.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixeventlooplag
   - alert: VeltrixOpenFiles
     expr: process_open_fds{job="veltrix"} / process_max_fds{job="veltrix"} > 0.8
@@ -864,33 +675,28 @@ groups:
       severity: warning
     annotations:
       summary: A process is close to its open-file limit and will soon reject connections.
-      description: '{{ $labels.instance }} ({{ $labels.service }}) has {{ $value |
-        humanizePercentage }} of what it may have open.'
+      description: '{{ $labels.instance }} ({{ $labels.service }}) has {{ $value | humanizePercentage }} of what it may have open.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixopenfiles
   - alert: VeltrixErrorsLogged
-    expr: sum by (service, instance) (increase(veltrix_log_lines_total{level="error"}[15m]))
-      > 10
+    expr: sum by (service, instance) (increase(veltrix_log_lines_total{level="error"}[15m])) > 10
     for: 0s
     labels:
       severity: warning
     annotations:
       summary: A process logs errors.
-      description: '{{ $labels.instance }} ({{ $labels.service }}) logged {{ printf
-        "%.0f" $value }} errors within 15 minutes.'
+      description: '{{ $labels.instance }} ({{ $labels.service }}) logged {{ printf "%.0f" $value }} errors within 15 minutes.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixerrorslogged
   - alert: VeltrixClockWrong
-    expr: 'abs(veltrix_clock_ahead_seconds) > 5
-
+    expr: |-
+      abs(veltrix_clock_ahead_seconds) > 5
       or increase(veltrix_clock_jumps_total[10m]) > 0
-
-      or increase(veltrix_log_time_corrections_total[10m]) > 0'
+      or increase(veltrix_log_time_corrections_total[10m]) > 0
     for: 0s
     labels:
       severity: warning
     annotations:
       summary: A clock is wrong, or was until now.
-      description: The clock of {{ $labels.instance }} ({{ $labels.service }}) was
-        set or differs from the others, or log time had to be corrected.
+      description: The clock of {{ $labels.instance }} ({{ $labels.service }}) was set or differs from the others, or log time had to be corrected.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixclockwrong
   - alert: VeltrixVersionsDiffer
     expr: count(count by (version) (veltrix_build_info)) > 1
@@ -914,26 +720,22 @@ groups:
   interval: 15s
   rules:
   - alert: VeltrixTurnedAway
-    expr: sum by (reason) (rate(veltrix_http_turned_away_total{reason=~"overloaded|event_busy|imports_busy|too_many_streams"}[5m]))
-      > 0
+    expr: sum by (reason) (rate(veltrix_http_turned_away_total{reason=~"overloaded|event_busy|imports_busy|too_many_streams"}[5m])) > 0
     for: 1m
     labels:
       severity: critical
     annotations:
       summary: Requests are rejected because a limit of the platform is reached.
-      description: '{{ printf "%.2f" $value }} requests a second are refused: {{ $labels.reason
-        }}.'
+      description: '{{ printf "%.2f" $value }} requests a second are refused: {{ $labels.reason }}.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixturnedaway
   - alert: VeltrixRateLimited
-    expr: sum by (instance) (rate(veltrix_http_turned_away_total{reason="too_many_requests"}[5m]))
-      > 1
+    expr: sum by (instance) (rate(veltrix_http_turned_away_total{reason="too_many_requests"}[5m])) > 1
     for: 5m
     labels:
       severity: warning
     annotations:
       summary: Clients exceed the rate limit.
-      description: '{{ $labels.instance }} refuses {{ printf "%.1f" $value }} requests
-        a second.'
+      description: '{{ $labels.instance }} refuses {{ printf "%.1f" $value }} requests a second.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixratelimited
   - alert: VeltrixConnectionsLimited
     expr: veltrix_http_connections_limited == 1
@@ -941,10 +743,8 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: 'Connections are refused or closed early: there are too many, or clients
-        are too slow.'
-      description: '{{ $labels.instance }} refused or closed connections in the last
-        five minutes.'
+      summary: 'Connections are refused or closed early: there are too many, or clients are too slow.'
+      description: '{{ $labels.instance }} refused or closed connections in the last five minutes.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixconnectionslimited
   - alert: VeltrixAppendsFail
     expr: sum by (why) (rate(veltrix_log_appends_failed_total[2m])) > 0
@@ -953,8 +753,7 @@ groups:
       severity: critical
     annotations:
       summary: 'Commands cannot be appended to the log: clients get 503.'
-      description: '{{ printf "%.2f" $value }} commands a second fail: {{ $labels.why
-        }}.'
+      description: '{{ printf "%.2f" $value }} commands a second fail: {{ $labels.why }}.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixappendsfail
   - alert: VeltrixNothingAccepted
     expr: max(veltrix_ready{check="commands_accepted"}) == 0
@@ -962,20 +761,17 @@ groups:
     labels:
       severity: critical
     annotations:
-      summary: 'No process can append commands to the log: everybody who registers
-        gets an error.'
+      summary: 'No process can append commands to the log: everybody who registers gets an error.'
       description: /readyz of registration names the cause and what to do.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixnothingaccepted
   - alert: VeltrixAppendsSlow
-    expr: histogram_quantile(0.99, sum by (instance, le) (rate(veltrix_log_append_seconds_bucket[5m])))
-      > 0.5
+    expr: histogram_quantile(0.99, sum by (instance, le) (rate(veltrix_log_append_seconds_bucket[5m]))) > 0.5
     for: 5m
     labels:
       severity: warning
     annotations:
       summary: Appends to the log are slow, which delays all registrations.
-      description: At {{ $labels.instance }}, one append in a hundred takes {{ $value
-        | humanizeDuration }}.
+      description: At {{ $labels.instance }}, one append in a hundred takes {{ $value | humanizeDuration }}.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixappendsslow
   - alert: VeltrixBoundReached
     expr: veltrix_bound_used{bound!~".*_in_flight"} / veltrix_bound_max > 0.8
@@ -983,10 +779,8 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: A limited resource is nearly used up; then work is rejected, dropped
-        or delayed.
-      description: '{{ $labels.bound }} of {{ $labels.instance }} is {{ $value | humanizePercentage
-        }} used.'
+      summary: A limited resource is nearly used up; then work is rejected, dropped or delayed.
+      description: '{{ $labels.bound }} of {{ $labels.instance }} is {{ $value | humanizePercentage }} used.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixboundreached
   - alert: VeltrixKeysRunOut
     expr: veltrix_keys_reserved{service=~"registration|embedded"} < 5000
@@ -994,28 +788,25 @@ groups:
     labels:
       severity: critical
     annotations:
-      summary: 'The reserve of keys for personal data is not refilled: registration
-        stops without keys.'
+      summary: 'The reserve of keys for personal data is not refilled: registration stops without keys.'
       description: '{{ $labels.instance }} has {{ $value }} keys left.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixkeysrunout
 - name: veltrix-deciding
   interval: 15s
   rules:
   - alert: VeltrixDecidingStopped
-    expr: 'sum(rate(veltrix_commands_accepted_total[1m])) > 0
-
-      unless sum(rate(veltrix_decisions_total[1m])) > 0'
+    expr: |-
+      sum(rate(veltrix_commands_accepted_total[1m])) > 0
+      unless sum(rate(veltrix_decisions_total[1m])) > 0
     for: 30s
     labels:
       severity: critical
     annotations:
       summary: Commands are accepted, but none is decided.
-      description: '{{ printf "%.1f" $value }} commands a second are accepted and
-        wait.'
+      description: '{{ printf "%.1f" $value }} commands a second are accepted and wait.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixdecidingstopped
   - alert: VeltrixLag
-    expr: max by (partition) (veltrix_undecided_commands or veltrix_undecided_estimate)
-      > 5000
+    expr: max by (partition) (veltrix_undecided_commands or veltrix_undecided_estimate) > 5000
     for: 2m
     labels:
       severity: warning
@@ -1024,15 +815,13 @@ groups:
       description: Partition {{ $labels.partition }} is {{ $value }} commands behind.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixlag
   - alert: VeltrixOldestUndecided
-    expr: max by (partition) (veltrix_oldest_undecided_seconds or veltrix_oldest_undecided_estimate_seconds)
-      > 10
+    expr: max by (partition) (veltrix_oldest_undecided_seconds or veltrix_oldest_undecided_estimate_seconds) > 10
     for: 30s
     labels:
       severity: critical
     annotations:
       summary: Commands of a partition have waited too long for a decision.
-      description: The oldest undecided command of partition {{ $labels.partition
-        }} has waited for {{ $value | humanizeDuration }}.
+      description: The oldest undecided command of partition {{ $labels.partition }} has waited for {{ $value | humanizeDuration }}.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixoldestundecided
   - alert: VeltrixPartitionFailed
     expr: veltrix_partitions_failed > 0
@@ -1041,8 +830,7 @@ groups:
       severity: critical
     annotations:
       summary: A partition stopped and needs a repair.
-      description: '{{ $labels.instance }} owns {{ $value }} partitions that it must
-        not decide.'
+      description: '{{ $labels.instance }} owns {{ $value }} partitions that it must not decide.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixpartitionfailed
   - alert: VeltrixFenceStorm
     expr: sum(increase(veltrix_fenced_total[10m])) > 3 * sum(veltrix_terms_held)
@@ -1051,8 +839,7 @@ groups:
       severity: warning
     annotations:
       summary: Processes repeatedly take partitions from each other.
-      description: 'Within 10 minutes, {{ printf "%.0f" $value }} writes were refused
-        because a newer term exists: more than three for each partition.'
+      description: 'Within 10 minutes, {{ printf "%.0f" $value }} writes were refused because a newer term exists: more than three for each partition.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixfencestorm
   - alert: VeltrixOwnersChange
     expr: sum(increase(veltrix_partition_take_overs_total[30m])) > 4 * sum(veltrix_terms_held)
@@ -1061,8 +848,7 @@ groups:
       severity: warning
     annotations:
       summary: Partitions change their owner repeatedly.
-      description: Within 30 minutes, partitions were taken over {{ printf "%.0f"
-        $value }} times.
+      description: Within 30 minutes, partitions were taken over {{ printf "%.0f" $value }} times.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixownerschange
   - alert: VeltrixLeaseUnsure
     expr: veltrix_lease_margin_seconds < 0
@@ -1071,8 +857,7 @@ groups:
       severity: warning
     annotations:
       summary: 'A process cannot renew its lease: others may take over its partitions.'
-      description: 'The lease of {{ $labels.instance }} ({{ $labels.service }}) may
-        have ended: {{ $value | humanizeDuration }}.'
+      description: 'The lease of {{ $labels.instance }} ({{ $labels.service }}) may have ended: {{ $value | humanizeDuration }}.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixleaseunsure
   - alert: VeltrixFactsUnpublished
     expr: sum by (partition) (veltrix_facts_unpublished) > 1000
@@ -1099,12 +884,10 @@ groups:
       severity: critical
     annotations:
       summary: 'A command could not be decided and was quarantined: a bug in Veltrix.'
-      description: '{{ printf "%.0f" $value }} commands were quarantined within the
-        hour.'
+      description: '{{ printf "%.0f" $value }} commands were quarantined within the hour.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixquarantined
   - alert: VeltrixInvariantViolated
-    expr: sum by (invariant) (increase(veltrix_invariant_violations_total[1h])) >
-      0
+    expr: sum by (invariant) (increase(veltrix_invariant_violations_total[1h])) > 0
     for: 0s
     labels:
       severity: critical
@@ -1125,16 +908,15 @@ groups:
   interval: 15s
   rules:
   - alert: VeltrixNoticesLate
-    expr: 'max(veltrix_notice_oldest_pending_seconds) > 600
-
-      and sum(max by (channel) (veltrix_notices_waiting)) > 20'
+    expr: |-
+      max(veltrix_notice_oldest_pending_seconds) > 600
+      and sum(max by (channel) (veltrix_notices_waiting)) > 20
     for: 2m
     labels:
       severity: critical
     annotations:
       summary: Notices are not sent.
-      description: More than 20 notices wait, the oldest for {{ $value | humanizeDuration
-        }}.
+      description: More than 20 notices wait, the oldest for {{ $value | humanizeDuration }}.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixnoticeslate
   - alert: VeltrixNoticesUnplanned
     expr: sum by (partition) (veltrix_facts_unplanned) > 1000
@@ -1143,39 +925,35 @@ groups:
       severity: warning
     annotations:
       summary: No notices are created for published facts.
-      description: '{{ $value }} facts of partition {{ $labels.partition }} wait for
-        notification.'
+      description: '{{ $value }} facts of partition {{ $labels.partition }} wait for notification.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixnoticesunplanned
   - alert: VeltrixNoticesRefused
-    expr: 'sum(increase(veltrix_notice_attempts_total{outcome="refused"}[15m]))
-
+    expr: |-
+      sum(increase(veltrix_notice_attempts_total{outcome="refused"}[15m]))
       / sum(increase(veltrix_notice_attempts_total[15m])) > 0.2
-
-      and sum(increase(veltrix_notice_attempts_total{outcome="refused"}[15m])) > 20'
+      and sum(increase(veltrix_notice_attempts_total{outcome="refused"}[15m])) > 20
     for: 5m
     labels:
       severity: warning
     annotations:
       summary: Many notices are permanently refused.
-      description: Of all attempts within 15 minutes, {{ $value | humanizePercentage
-        }} were refused.
+      description: Of all attempts within 15 minutes, {{ $value | humanizePercentage }} were refused.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixnoticesrefused
   - alert: VeltrixDeadLetters
-    expr: 'max(veltrix_notices{status="dead"})
-
-      > min_over_time(max(veltrix_notices{status="dead"})[1h:1m])'
+    expr: |-
+      max(veltrix_notices{status="dead"})
+      > min_over_time(max(veltrix_notices{status="dead"})[1h:1m])
     for: 0s
     labels:
       severity: warning
     annotations:
       summary: 'Notices failed after all attempts: their recipients were not notified.'
-      description: '{{ $value }} notices have used up their attempts; there were fewer
-        an hour ago.'
+      description: '{{ $value }} notices have used up their attempts; there were fewer an hour ago.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixdeadletters
   - alert: VeltrixNoticesUnknown
-    expr: 'max(veltrix_notice_attempts_unknown)
-
-      - min_over_time(max(veltrix_notice_attempts_unknown)[30m:1m]) > 0'
+    expr: |-
+      max(veltrix_notice_attempts_unknown)
+      - min_over_time(max(veltrix_notice_attempts_unknown)[30m:1m]) > 0
     for: 0s
     labels:
       severity: warning
@@ -1193,32 +971,27 @@ groups:
       description: '{{ $value }} notices are held.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixnoticesheld
   - alert: VeltrixBreakerOpen
-    expr: max(sum by (instance) (veltrix_notice_targets{state=~"open|half_open|disabled"}))
-      > 0
+    expr: max(sum by (instance) (veltrix_notice_targets{state=~"open|half_open|disabled"})) > 0
     for: 15m
     labels:
       severity: warning
     annotations:
-      summary: A webhook endpoint or mail relay keeps failing, so its circuit breaker
-        is open.
-      description: '{{ $value }} of them: veltrix endpoint list, and the log of notification,
-        say which and why.'
+      summary: A webhook endpoint or mail relay keeps failing, so its circuit breaker is open.
+      description: '{{ $value }} of them: veltrix endpoint list, and the log of notification, say which and why.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixbreakeropen
 - name: veltrix-money
   interval: 15s
   rules:
   - alert: VeltrixProviderFails
-    expr: 'sum by (provider) (rate(veltrix_provider_requests_total{outcome="failed"}[2m]))
-
-      / sum by (provider) (rate(veltrix_provider_requests_total[2m])) > 0.1'
+    expr: |-
+      sum by (provider) (rate(veltrix_provider_requests_total{outcome="failed"}[2m]))
+      / sum by (provider) (rate(veltrix_provider_requests_total[2m])) > 0.1
     for: 150s
     labels:
       severity: critical
     annotations:
-      summary: 'A payment provider fails: buyers cannot pay, and paid tickets are
-        not confirmed.'
-      description: '{{ $value | humanizePercentage }} of the requests to {{ $labels.provider
-        }} fail.'
+      summary: 'A payment provider fails: buyers cannot pay, and paid tickets are not confirmed.'
+      description: '{{ $value | humanizePercentage }} of the requests to {{ $labels.provider }} fail.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixproviderfails
   - alert: VeltrixWorkStalled
     expr: max by (kind) (veltrix_oldest_due_seconds) > 120
@@ -1227,8 +1000,7 @@ groups:
       severity: warning
     annotations:
       summary: A payment, refund, booking, draw or job is not completed.
-      description: The oldest due {{ $labels.kind }} has waited for {{ $value | humanizeDuration
-        }}.
+      description: The oldest due {{ $labels.kind }} has waited for {{ $value | humanizeDuration }}.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixworkstalled
   - alert: VeltrixReactionLag
     expr: max by (reaction) (veltrix_reaction_lag_seconds) > 120
@@ -1236,15 +1008,13 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: 'Changes are not followed up: refunds, invoices or pass visits may
-        be delayed.'
-      description: The reaction {{ $labels.reaction }} is {{ $value | humanizeDuration
-        }} behind.
+      summary: 'Changes are not followed up: refunds, invoices or pass visits may be delayed.'
+      description: The reaction {{ $labels.reaction }} is {{ $value | humanizeDuration }} behind.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixreactionlag
   - alert: VeltrixRefundsFail
-    expr: 'max(veltrix_refunds_unresolved{age="hour"}) >= 3
-
-      or sum(increase(veltrix_refunds_failed_total[1h])) >= 3'
+    expr: |-
+      max(veltrix_refunds_unresolved{age="hour"}) >= 3
+      or sum(increase(veltrix_refunds_failed_total[1h])) >= 3
     for: 0s
     labels:
       severity: warning
@@ -1259,31 +1029,25 @@ groups:
       severity: warning
     annotations:
       summary: Failed refunds have waited for their organizer for days.
-      description: '{{ $value }} refunds failed more than three days ago, and are
-        unresolved.'
+      description: '{{ $value }} refunds failed more than three days ago, and are unresolved.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixrefundsunresolved
   - alert: VeltrixProviderWebhooksRefused
-    expr: sum(increase(veltrix_provider_webhooks_total{outcome="refused"}[30m])) >=
-      3
+    expr: sum(increase(veltrix_provider_webhooks_total{outcome="refused"}[30m])) >= 3
     for: 0s
     labels:
       severity: warning
     annotations:
-      summary: 'Webhooks of a payment provider are refused: paid tickets are confirmed
-        late.'
-      description: '{{ printf "%.0f" $value }} webhooks about payments were refused
-        within 30 minutes.'
+      summary: 'Webhooks of a payment provider are refused: paid tickets are confirmed late.'
+      description: '{{ printf "%.0f" $value }} webhooks about payments were refused within 30 minutes.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixproviderwebhooksrefused
   - alert: VeltrixJournalUnbalanced
-    expr: sum(increase(veltrix_journal_checks_total{outcome="unbalanced"}[1h])) >
-      0
+    expr: sum(increase(veltrix_journal_checks_total{outcome="unbalanced"}[1h])) > 0
     for: 0s
     labels:
       severity: critical
     annotations:
       summary: 'The journal does not add up to the accounts: the books may be wrong.'
-      description: '{{ printf "%.0f" $value }} checks of a registration failed within
-        the hour.'
+      description: '{{ printf "%.0f" $value }} checks of a registration failed within the hour.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixjournalunbalanced
   - alert: VeltrixJournalLag
     expr: max(veltrix_journal_lag_seconds) > 120
@@ -1291,25 +1055,22 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: 'New rows are not added to the stored journal: invoices and reports
-        are delayed.'
-      description: The stored journal has been behind for {{ $value | humanizeDuration
-        }}.
+      summary: 'New rows are not added to the stored journal: invoices and reports are delayed.'
+      description: The stored journal has been behind for {{ $value | humanizeDuration }}.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixjournallag
 - name: veltrix-engines
   interval: 15s
   rules:
   - alert: VeltrixKafkaLost
-    expr: 'max(veltrix_engine_up{engine="log"}) == 0
-
-      or count(max by (broker) (veltrix_kafka_broker_up) == 0) > 1'
+    expr: |-
+      max(veltrix_engine_up{engine="log"}) == 0
+      or count(max by (broker) (veltrix_kafka_broker_up) == 0) > 1
     for: 20s
     labels:
       severity: critical
     annotations:
       summary: 'Too few Kafka brokers answer: no commands are accepted.'
-      description: '{{ if gt $value 1.0 }}{{ $value }} brokers are gone.{{ else }}No
-        process gets an answer from Kafka.{{ end }}'
+      description: '{{ if gt $value 1.0 }}{{ $value }} brokers are gone.{{ else }}No process gets an answer from Kafka.{{ end }}'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixkafkalost
   - alert: VeltrixPostgresLost
     expr: max(veltrix_engine_up{engine="ledger"}) == 0
@@ -1326,20 +1087,17 @@ groups:
     labels:
       severity: critical
     annotations:
-      summary: 'etcd does not answer: no process can take over the partitions of a
-        failed one.'
+      summary: 'etcd does not answer: no process can take over the partitions of a failed one.'
       description: No process gets an answer from etcd.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixetcdlost
   - alert: VeltrixEngineUnreachable
-    expr: veltrix_engine_up == 0 and on (engine) max by (engine) (veltrix_engine_up)
-      == 1
+    expr: veltrix_engine_up == 0 and on (engine) max by (engine) (veltrix_engine_up) == 1
     for: 1m
     labels:
       severity: warning
     annotations:
       summary: A process cannot reach an engine that others can reach.
-      description: '{{ $labels.instance }} ({{ $labels.service }}) gets no answer
-        from {{ $labels.engine }}.'
+      description: '{{ $labels.instance }} ({{ $labels.service }}) gets no answer from {{ $labels.engine }}.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixengineunreachable
   - alert: VeltrixBrokerDown
     expr: max by (broker) (veltrix_kafka_broker_up) == 0
@@ -1357,8 +1115,7 @@ groups:
       severity: warning
     annotations:
       summary: The primary of PostgreSQL changes repeatedly.
-      description: The primary of the {{ $labels.database }} changed {{ printf "%.0f"
-        $value }} times within the hour.
+      description: The primary of the {{ $labels.database }} changed {{ printf "%.0f" $value }} times within the hour.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixfailovers
   - alert: VeltrixPoolExhausted
     expr: min_over_time(veltrix_postgres_pool_waiting[1m]) > 0
@@ -1367,19 +1124,16 @@ groups:
       severity: warning
     annotations:
       summary: Calls constantly wait for a connection to PostgreSQL.
-      description: '{{ $value }} calls of {{ $labels.instance }} wait for the {{ $labels.database
-        }}.'
+      description: '{{ $value }} calls of {{ $labels.instance }} wait for the {{ $labels.database }}.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixpoolexhausted
   - alert: VeltrixConnectsFail
-    expr: sum by (instance, why) (rate(veltrix_postgres_connects_failed_total[5m]))
-      > 0.1
+    expr: sum by (instance, why) (rate(veltrix_postgres_connects_failed_total[5m])) > 0.1
     for: 2m
     labels:
       severity: warning
     annotations:
       summary: Connections to PostgreSQL fail.
-      description: '{{ $labels.instance }} fails {{ printf "%.1f" $value }} times
-        a second: {{ $labels.why }}.'
+      description: '{{ $labels.instance }} fails {{ printf "%.1f" $value }} times a second: {{ $labels.why }}.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixconnectsfail
   - alert: VeltrixDiskFull
     expr: veltrix_storage_free_bytes < 1073741824
@@ -1388,20 +1142,18 @@ groups:
       severity: critical
     annotations:
       summary: 'A disk is nearly full: soon no commands are accepted.'
-      description: '{{ $value | humanize1024 }}B are left for {{ $labels.directory
-        }} of {{ $labels.instance }}.'
+      description: '{{ $value | humanize1024 }}B are left for {{ $labels.directory }} of {{ $labels.instance }}.'
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixdiskfull
   - alert: VeltrixDiskFills
-    expr: 'predict_linear(veltrix_storage_free_bytes[6h], 86400) < 0
-
-      and veltrix_storage_free_bytes < 53687091200'
+    expr: |-
+      predict_linear(veltrix_storage_free_bytes[6h], 86400) < 0
+      and veltrix_storage_free_bytes < 53687091200
     for: 30m
     labels:
       severity: warning
     annotations:
       summary: A disk will be full within a day.
-      description: What holds {{ $labels.directory }} of {{ $labels.instance }} fills
-        up.
+      description: What holds {{ $labels.directory }} of {{ $labels.instance }} fills up.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixdiskfills
   - alert: VeltrixCertificateExpires
     expr: veltrix_certificate_not_after_timestamp_seconds - time() < 21 * 86400
@@ -1410,8 +1162,7 @@ groups:
       severity: warning
     annotations:
       summary: A certificate expires within 21 days.
-      description: The certificate in {{ $labels.setting }} of {{ $labels.instance
-        }} ends in {{ $value | humanizeDuration }}.
+      description: The certificate in {{ $labels.setting }} of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixcertificateexpires
   - alert: VeltrixCertificateExpires
     expr: veltrix_certificate_not_after_timestamp_seconds - time() < 3 * 86400
@@ -1420,6 +1171,5 @@ groups:
       severity: critical
     annotations:
       summary: A certificate expires within 3 days.
-      description: The certificate in {{ $labels.setting }} of {{ $labels.instance
-        }} ends in {{ $value | humanizeDuration }}.
+      description: The certificate in {{ $labels.setting }} of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}.
       runbook_url: https://veltrix.example.org/docs/runbooks.md#veltrixcertificateexpires

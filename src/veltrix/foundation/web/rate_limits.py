@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import ipaddress
 import math
+import socket
 from collections import OrderedDict
 from collections.abc import Iterable, Mapping
 from typing import Protocol
@@ -170,9 +171,14 @@ def site_network(address: str) -> str:
 
 
 def is_in_networks(address: str, networks: Iterable[Network]) -> bool:
+    """Every request through a proxy comes here, so the system parses the address: `ipaddress` is slow."""
+    parsed: ipaddress.IPv4Address | ipaddress.IPv6Address
     try:
-        parsed = ipaddress.ip_address(address)
-    except ValueError:
+        if ":" in address:
+            parsed = ipaddress.IPv6Address(socket.inet_pton(socket.AF_INET6, address.partition("%")[0]))
+        else:
+            parsed = ipaddress.IPv4Address(socket.inet_pton(socket.AF_INET, address))
+    except (OSError, ValueError):
         return False
     return any(parsed in network for network in networks)
 

@@ -37,7 +37,7 @@ from veltrix.domain.rules.test_mode import accepts_test_money
 from veltrix.domain.rules.transfers import may_transfer
 from veltrix.domain.slots.schedule import scheduled_for, sorted_by_slot, stranded_tickets
 from veltrix.domain.slots.spanning import extended_to_last_slot
-from veltrix.domain.statement import holder_statement, refunds_previous_holder
+from veltrix.domain.statement import has_payments, holder_statement, refunds_previous_holder
 from veltrix.features.registrations.booked_occurrences import BookedOccurrence
 from veltrix.features.registrations.consents import agreed_label
 from veltrix.formats.encoding.encryption import Person, PersonalData
@@ -69,7 +69,7 @@ from veltrix.pages.site.common.payment_view import (
     preview_cancellation,
 )
 from veltrix.pages.site.common.ticket_types import ON_SALE, TicketTypeView, TicketTypeViewBuilder
-from veltrix.pages.site.common.ticket_view import AddOnView, TicketIdentity, TicketView
+from veltrix.pages.site.common.ticket_view import AddOnView, TicketView
 from veltrix.ports.queries import PoolView
 
 _DONATION_HEADINGS = {
@@ -206,49 +206,14 @@ class RegistrationViewBuilder:
 
     @cached_property
     def _has_payments(self) -> bool:
-        return holder_statement([(self._event, self._registration)]).paid_minor > 0
-
-    @property
-    def personal_data(self) -> PersonalData:
-        return self._personal_data
+        event, order = self._event, self._registration
+        return has_payments(event, order) and holder_statement([(event, order)]).paid_minor > 0
 
     @property
     def reader(self) -> Person | None:
         """The person viewing the page, or None if their data was erased or not entered yet."""
         data = self._personal_data
         return data.person if self._only_ticket is None else data.tickets.get(self._only_ticket)
-
-    def cache_key(self) -> object:
-        """Return the builder's part of the page cache key: its public attributes and the displayed deadline.
-
-        The key omits the waitlist position (see `lead`), and is not valid for multi-date bookings.
-        """
-        spec = self._event.spec
-        deadline_ms = self._registration.hold_deadline_ms
-        deadline = deadline_ms and (
-            deadline_ms < spec.effective_end_ms(),
-            self._fmt.deadline(deadline_ms, spec.time_zone),
-        )
-        public_attributes = {name: value for name, value in vars(self).items() if name[0] != "_"}
-        return deadline, public_attributes | {"summed_occurrences": None}
-
-    def lead(self) -> str:
-        """Return the sentence below the heading, which is the only text with the order's waitlist
-        position.
-        """
-        _, _, lead = self._status()
-        return lead
-
-    def ticket_identity(self, index: int, ticket: Ticket, *, is_valid: bool) -> TicketIdentity:
-        event = self._event
-        seat_id = self._registration.seat_of(ticket)
-        code = self._signer.ticket_code(event.id, ticket.number, ticket.holder) if is_valid else ""
-        return TicketIdentity(
-            *self._attendee(index, ticket),
-            code,
-            Markup(code and self._links.ticket_qr_code(event.id, code).svg()),  # noqa: S704 - only a path
-            ticket_seats_label(event.spec, [seat_id], self._language) if seat_id else "",
-        )
 
     def view(self) -> RegistrationPageView:
         registration, only_ticket = self._registration, self._only_ticket
@@ -588,9 +553,10 @@ class RegistrationViewBuilder:
         is_code_hidden = self._only_ticket is None and ticket.is_transferred
         is_usable = is_changeable or (ticket.active and not self._is_locked and self._has_late_slots())
         is_valid = is_usable and registration.status is RegistrationStatus.CONFIRMED and not is_code_hidden
-        name, email, code, qr, seat_text = self.ticket_identity(
-            index, ticket, is_valid=is_valid and ticket.admits
-        )
+        has_code = is_valid and ticket.admits
+        code = self._signer.ticket_code(event.id, ticket.number, ticket.holder) if has_code else ""
+        name, email = self._attendee(index, ticket)
+        seat_id = registration.seat_of(ticket)
         group = registration.group_of(ticket)
         if self._only_ticket:  # an attendee cannot cancel for a whole group
             is_cancellable_alone = len(group) == 1
@@ -610,7 +576,7 @@ class RegistrationViewBuilder:
             email=email,
             checked_in=ticket.is_checked_in(event.spec.current_day(self._now_ms)),
             ticket_code=code,
-            qr=qr,
+            qr=Markup(code and self._links.ticket_qr_code(event.id, code).svg()),  # noqa: S704 - only a path
             may_cancel=is_changeable and is_cancellable_alone and self._may_cancel(ticket),
             back=None if ticket.part_of else self._refund_preview(ticket),
             may_pass_on=is_changeable
@@ -625,7 +591,7 @@ class RegistrationViewBuilder:
             if is_changeable and ticket.admits and self._only_ticket is None
             else [],
             claim=self._claim_link(index, ticket) if is_changeable and self._only_ticket is None else "",
-            seat=seat_text,
+            seat=ticket_seats_label(event.spec, [seat_id], self._language) if seat_id else "",
             group_size=len(group),
             is_donation=bool(ticket.donation),
         )

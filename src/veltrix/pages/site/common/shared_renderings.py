@@ -49,49 +49,32 @@ class Placeholders:
 
     def __init__(self, fields: Mapping[type, Sequence[int]]) -> None:
         self._fields = fields
-        self.named: dict[str, object] = {}
-        """The values that the caller has given a name."""
-        self.numbered: dict[str, object] = {}
-        """The other values that `insert` has replaced, by a running number."""
-        self.by_value: dict[object, str] = {}
-        """The named placeholders that `insert` uses instead of numbered placeholders."""
-
-    def name(self, name: str, value: object) -> str:
-        """Register a value under `name` and return its placeholder, which may be embedded in other texts."""
-        self.named[name] = value
-        return f"{_DELIMITER}{name}{_DELIMITER}" if value else ""
-
-    def name_everywhere(self, name: str, value: object) -> None:
-        """Register a value under `name`, and make `insert` use that placeholder wherever the value occurs."""
-        self.by_value[value] = self.name(name, value)
+        self._values: list[object] = []
 
     def insert(self, value: Any) -> Any:
         """Return a copy of `value` in which the personal values are recursively replaced by placeholders."""
-        if not value or (isinstance(value, str) and _DELIMITER in value):
-            return value
-        if isinstance(value, str | int):
-            if value in self.by_value:
-                return self.by_value[value]
-            number = str(len(self.numbered))
-            self.numbered[number] = value
-            return f"{_DELIMITER}{number}{_DELIMITER}"
+        indexes = self._fields.get(type(value))
+        if indexes is not None:
+            items = list(value)
+            for index in indexes:
+                if items[index]:
+                    items[index] = self.insert(items[index])
+            return tuple.__new__(type(value), items)
         if isinstance(value, list):
-            return [self.insert(item) for item in value]
+            return list(map(self.insert, value))
         if isinstance(value, dict):
             return {name: self.insert(item) for name, item in value.items()}
-        items = list(value)
-        for index in self._fields[type(value)]:
-            if items[index]:
-                items[index] = self.insert(items[index])
-        return tuple.__new__(type(value), items)
+        if not value:
+            return value
+        self._values.append(value)
+        return f"{_DELIMITER}{len(self._values) - 1}{_DELIMITER}"
 
     def fill(self, parts: Sequence[bytes]) -> bytes:
-        """Join `parts`, which alternate between HTML and placeholder names, inserting the escaped values."""
+        """Join `parts`, which alternate between HTML and placeholder numbers, with the escaped values."""
         filled = list(parts)
-        names = parts[1::2]
-        values = self.named | self.numbered
-        escaped = {name: escape(values[name.decode()]).encode() for name in set(names)}
-        filled[1::2] = map(escaped.__getitem__, names)
+        numbers = parts[1::2]
+        escaped = {number: escape(self._values[int(number)]).encode() for number in set(numbers)}
+        filled[1::2] = map(escaped.__getitem__, numbers)
         return b"".join(filled)
 
 
@@ -115,11 +98,11 @@ class SharedRenderings:
         def split() -> list[bytes]:
             return render().split(_DELIMITER.encode())
 
-        key = cache_key_of(inputs)
+        key = _cache_key(inputs)
         return placeholders.fill(split() if key is None else self._parts.get(key, now_ms, split))
 
 
-def cache_key_of(inputs: object) -> bytes | None:
+def _cache_key(inputs: object) -> bytes | None:
     """Serialize the inputs as a cache key, or return None if they cannot be serialized."""
     try:
         return msgspec.msgpack.encode(inputs, enc_hook=_encodable)

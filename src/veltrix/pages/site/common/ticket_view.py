@@ -22,16 +22,6 @@ class AddOnView(NamedTuple):
     is_timed: bool  # whether the add-on has a time slot
 
 
-class TicketIdentity(NamedTuple):
-    """The texts of a `TicketView` that differ between tickets of the same kind."""
-
-    attendee: str
-    email: str
-    ticket_code: str  # empty unless the ticket is valid
-    qr: str  # the ticket code as a QR code in SVG
-    seat: str  # the label of the reserved seat, if any
-
-
 class TicketView(NamedTuple):
     """A ticket as its holder sees it."""
 

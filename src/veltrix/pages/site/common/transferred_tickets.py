@@ -138,6 +138,8 @@ def transferred_view(
     """Build the payment section for transferred tickets, with the reference from the previous holder's
     invoice.
     """
+    if not parts:
+        return None
     spec = access.cached_event.event.spec
     orders = {part.order for part in parts}
     statement = orders_statement(orders, [(part.event, part.registration) for part in parts])

@@ -156,7 +156,7 @@ PERSONAL_FIELDS: Final = field_indexes(
 )
 """The view model fields that hold personal values.
 
-They are replaced with placeholders, so that similar orders can share a cached page (see `order_skeletons`).
+They are replaced with placeholders, so that similar orders share one rendering (see `shared_renderings`).
 """
 
 

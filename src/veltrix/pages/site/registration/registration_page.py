@@ -52,18 +52,12 @@ from veltrix.pages.site.common.announcements import HolderAnnouncements
 from veltrix.pages.site.common.event_view import EventPageView, event_view
 from veltrix.pages.site.common.forms import faults_by_field, is_decided
 from veltrix.pages.site.common.pages import Pages
-from veltrix.pages.site.common.registration_view import (
-    RegistrationPageView,
-    RegistrationViewBuilder,
-    can_change,
-    offers_addons,
-)
-from veltrix.pages.site.common.shared_renderings import SECOND_MS, PeriodCache, Placeholders, cache_key_of
+from veltrix.pages.site.common.registration_view import RegistrationViewBuilder, can_change, offers_addons
+from veltrix.pages.site.common.shared_renderings import SECOND_MS, PeriodCache, Placeholders
 from veltrix.pages.site.common.transferred_tickets import TransferredTickets, transferred_view
 from veltrix.pages.site.event.recent_registrations import RecentRegistrationCookie
 from veltrix.pages.site.registration.added_questions import AddedQuestions
 from veltrix.pages.site.registration.order_page import PERSONAL_FIELDS, OrderPageBuilder, ValidityLookup
-from veltrix.pages.site.registration.order_skeletons import OrderModel, OrderSkeletons
 from veltrix.pages.site.registration.refund_form import RefundForm, RefundFormLoader
 from veltrix.pages.site.registration.refund_status import RefundStatus
 from veltrix.pages.site.registration.slot_page import order_schedule
@@ -76,7 +70,6 @@ from veltrix.ports.vault import Vault
 
 _TICKET_NUMBER_DIGITS: Final = 9
 _TYPE_KEY_MAX_CHARS: Final = 64
-_ORDER_SKELETONS_KEPT_MS: Final = 10_000
 _STATUS_AFTER_ACTION: Final = {"withdraw": RegistrationStatus.CANCELLED, "paid": RegistrationStatus.CONFIRMED}
 """The status that a registration has after these actions."""
 _MAILING_ACTIONS: Final = ("register", "paid", "address")
@@ -103,7 +96,6 @@ class _TranslatedEvent(NamedTuple):
     view: EventPageView
     facts: EventFacts  # the formatted time and place
     validity: ValidityLookup  # finds when a ticket is valid
-    skeletons: OrderSkeletons  # cached view models that similar orders share
 
 
 class RegistrationViewLoader:
@@ -196,7 +188,6 @@ class RegistrationRenderer:
         self._section_loaders = parts
         self._announcements = announcements
         self._translated_events = PeriodCache[_TranslatedEvent](SECOND_MS)
-        self._skeletons = PeriodCache[OrderSkeletons](_ORDER_SKELETONS_KEPT_MS)
 
     async def page(
         self,
@@ -205,14 +196,17 @@ class RegistrationRenderer:
         message: str = "",
         problem: Problem | None = None,
     ) -> HttpResponse:
-        """Render the page with a message or a problem."""
+        """Render the page with a message or a problem.
+
+        The page is not compressed, because it has secret links beside typed text (the BREACH attack).
+        """
         if access.former_holder is not None:
             values = await self._load_template_values(request, access)
             return self._render(request, values, problem, "former_holder.html", message)
         # Personal values become placeholders, so that similar orders can share one cached rendering.
         placeholders = Placeholders(PERSONAL_FIELDS)
         values = await self._load_template_values(request, access, placeholders)
-        values |= {name: placeholders.name(name, values[name]) for name in ("link", "key")}
+        values |= {name: placeholders.insert(values[name]) for name in ("link", "key")}
         return self._render(request, values, problem, "registration.html", message, placeholders)
 
     async def dialog(
@@ -313,12 +307,7 @@ class RegistrationRenderer:
             view = event_view(event, fmt.language, fmt.now_ms)
             validity = cache(partial(ticket_validity, event.spec, fmt=fmt))
             facts = event_facts(event.spec, fmt, is_cancelled=event.status is EventStatus.CANCELLED)
-            # Key the skeletons by content, because many language preferences yield the same translation.
-            translation = cache_key_of(event) or object(), fmt.language
-            skeletons = self._skeletons.get(
-                translation, fmt.now_ms, partial(OrderSkeletons, event, fmt.language)
-            )
-            return _TranslatedEvent(original, event, view, facts, validity, skeletons)
+            return _TranslatedEvent(original, event, view, facts, validity)
 
         # The cached entry keeps `original` alive, so no other object can get its `id`.
         key = id(original), fmt.language, self._pages.preferred_languages(request)
@@ -333,7 +322,7 @@ class RegistrationRenderer:
         fmt: Formatter,
         placeholders: Placeholders | None,
     ) -> dict[str, Any]:
-        """Return the template values for the current holder. With `placeholders`, the model may be cached."""
+        """Return the template values for the current holder. `placeholders` replace the personal ones."""
         event = translated.event
         builder = await self._view_loader.load_builder(access, event, fmt.language, fmt.now_ms)
         builder.refund_ibans = [] if refund_form is None else list(refund_form.amounts_minor)
@@ -346,21 +335,15 @@ class RegistrationRenderer:
         sections: dict[str, Any] = {
             key: await load_section(request, access) for key, load_section in self._section_loaders.items()
         }
-        colour, refunds_others = request.page.branding.colour, refund_form and refund_form.refunds_others
-
-        def arrange(view: RegistrationPageView) -> OrderModel:
-            view = view._replace(refunds_others=True) if refunds_others else view
-            page = OrderPageBuilder(access, event, view, sections, fmt).build(colour, translated.validity)
-            return OrderModel(view, page, order_schedule(access, event, view, fmt))
-
-        if placeholders is None:
-            view, page, schedules = arrange(builder.view())
-        else:
+        view = builder.view()
+        if refund_form and refund_form.refunds_others:
+            view = view._replace(refunds_others=True)
+        colour = request.page.branding.colour
+        page = OrderPageBuilder(access, event, view, sections, fmt).build(colour, translated.validity)
+        schedules = order_schedule(access, event, view, fmt)
+        if placeholders is not None:
+            view, page = placeholders.insert(view), placeholders.insert(page)
             sections["invoices"] = _invoice_summary(sections["invoices"])
-            cache_inputs = sections, colour, refunds_others
-            view, page, schedules = translated.skeletons.model(
-                access, builder, arrange, cache_inputs, placeholders, fmt.now_ms
-            )
         registration, action = access.registration, lenient_query(request.scope).get("done", "")
         is_address_fixed = has_fixed_address(event.spec, registration, access.ticket_number)
         may_change_address = view.may_change and not is_address_fixed

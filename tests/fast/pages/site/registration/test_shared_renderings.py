@@ -1,8 +1,8 @@
 """Tests that similar orders share one cached rendering of their page, yet each reader sees only their own
 data.
 
-There are two caches: a skeleton is the page's view model, and a shared rendering is its HTML. Both have
-placeholders for personal values. Most tests compare the cached page with one rendered without these caches.
+A shared rendering is the page's HTML with placeholders for personal values. Most tests compare the page with
+one rendered without placeholders and caches.
 """
 
 from __future__ import annotations
@@ -21,11 +21,10 @@ from tests.support.platform import order_body, running_platform
 from tests.support.seats import THEATRE
 from tests.support.site.conference import ACCOUNT
 from tests.support.site.ticket_form import CONFERENCE
+from veltrix.formats.formatting.qr_codes import ticket_qr_code
 from veltrix.pages.kit.page_files import PageFiles
 from veltrix.pages.site.common.registration_view import RegistrationViewBuilder
 from veltrix.pages.site.common.shared_renderings import PeriodCache, Placeholders, SharedRenderings
-from veltrix.pages.site.registration import order_skeletons
-from veltrix.pages.site.registration.order_skeletons import OrderSkeletons
 
 pytestmark = pytest.mark.extended
 
@@ -53,17 +52,16 @@ EVENTS_BY_SCENARIO = {
 
 @contextmanager
 def plain_rendering():
-    """Disable skeletons, placeholders and shared renderings."""
-
-    def uncached_model(_self, _access, builder, build_model, *_cache_arguments):
-        return build_model(builder.view())
-
+    """Disable placeholders and shared renderings."""
     with (
-        patch.object(OrderSkeletons, "model", uncached_model),
-        patch.object(Placeholders, "name", lambda _self, _name, value: value),
+        patch.object(Placeholders, "insert", lambda _self, value: value),
         patch.object(PeriodCache, "get", lambda _self, _key, _now_ms, make: make()),
     ):
         yield
+
+
+def spy_on_templates():
+    return patch.object(PageFiles, "render", autospec=True, side_effect=PageFiles.render)
 
 
 def without_keys(page: str) -> str:
@@ -74,15 +72,8 @@ def without_keys(page: str) -> str:
 @pytest.fixture
 def unexpiring_caches():
     """Keep the per-second and per-minute caches from expiring during the test."""
-    forever_ms = 10**15
     get = PeriodCache.get
-    with (
-        patch.object(
-            PeriodCache, "get", lambda cache, key, _now_ms, make: get(cache, key, now_ms=0, make=make)
-        ),
-        patch.object(order_skeletons, "SECOND_MS", forever_ms),
-        patch.object(order_skeletons, "MINUTE_MS", forever_ms),
-    ):
+    with patch.object(PeriodCache, "get", lambda cache, key, _now_ms, make: get(cache, key, 0, make)):
         yield
 
 
@@ -107,7 +98,7 @@ async def test_shared_rendering_equals_the_plain_one_and_runs_the_template_once(
             contact = {"contact": {"name": name, "email": f"reader{number}@example.org"}}
             created = await platform.register(event, order_body("Ada") | contact | order_fields)
             paths.append(f"/r/{created.json()['link']}?done=register")
-        with patch.object(PageFiles, "render", autospec=True, side_effect=PageFiles.render) as render:
+        with spy_on_templates() as render:
             shared = [(await platform.public.get(path)).text for path in paths]
         assert render.call_count == 1
         with plain_rendering():
@@ -145,9 +136,8 @@ async def change_at_random(platform, rng: random.Random, order: dict) -> bool:
 @pytest.mark.alike(every=3)
 @pytest.mark.usefixtures("unexpiring_caches")
 @pytest.mark.parametrize("scenario", EVENTS_BY_SCENARIO)
-async def test_skeletons_match_the_plain_rendering_for_random_orders_and_changes(scenario):
+async def test_shared_renderings_equal_the_plain_ones_for_random_orders_and_changes(scenario):
     rng = random.Random(scenario)
-    view = RegistrationViewBuilder.view
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
@@ -168,14 +158,12 @@ async def test_skeletons_match_the_plain_rendering_for_random_orders_and_changes
             with patch.object(
                 platform.clock, "now_ms", return_value=platform.clock.now_ms()
             ):  # pages count minutes
-                with patch.object(
-                    RegistrationViewBuilder, "view", autospec=True, side_effect=view
-                ) as view_spy:
+                with spy_on_templates() as render:
                     shared = {path: await read(path) for path in rng.sample(paths, len(paths))}
                 with plain_rendering():
                     for path in paths:
                         assert shared[path] == await read(path)
-            return len(paths) - view_spy.call_count
+            return len(paths) - render.call_count
 
         assert await compare_and_count_cache_hits()
         assert sum([await change_at_random(platform, rng, order["registration"]) for order in orders[::2]])
@@ -196,18 +184,26 @@ async def test_a_personal_value_without_a_placeholder_prevents_the_sharing():
 
 
 @pytest.mark.usefixtures("unexpiring_caches")
-async def test_orders_from_different_sources_share_a_skeleton():
-    view = RegistrationViewBuilder.view
+async def test_buyers_who_share_a_rendering_see_nothing_of_each_other():
+    """Each buyer orders from another source, and names a guest."""
     async with running_platform() as platform:
-        event = await platform.open_event(**EVENTS_BY_SCENARIO["free"])
-        views_built = []
+        event = await platform.open_event(**EVENTS_BY_SCENARIO["at the door"])
         wall_clock.freeze()
-        with patch.object(RegistrationViewBuilder, "view", autospec=True, side_effect=view) as view_spy:
-            for name, referral in (("Ada", None), ("Bob", None), ("Eve", "poster")):
-                link = (await platform.register(event, order_body(name, referral=referral))).json()["link"]
-                assert name in (await platform.public.get(f"/r/{link}")).text
-                views_built.append(view_spy.call_count)
-        assert views_built[1] == views_built[2]
+        secrets_by_link = {}
+        for name, referral in (("Adelheid", None), ("Bertram", "flyer"), ("Cosima", "poster")):
+            tickets = [{"category": "std"}, {"category": "std", "attendee": {"name": f"Guest of {name}"}}]
+            body = order_body(name, referral=referral, seats=tickets)
+            order = (await platform.register(event, body)).json()
+            codes = [ticket["ticket_code"] for ticket in order["registration"]["seats"]]
+            qr_codes = [ticket_qr_code(platform.service.settings.base_url, event, code) for code in codes]
+            secrets = [name, f"Guest of {name}", body["contact"]["email"], order["link"]]
+            secrets_by_link[order["link"]] = secrets + [qr_code.svg() for qr_code in qr_codes]
+        with spy_on_templates() as render:
+            pages = {link: (await platform.public.get(f"/r/{link}")).text for link in secrets_by_link}
+        assert render.call_count == 1
+        for reader, page in pages.items():
+            for owner, secrets in secrets_by_link.items():
+                assert {secret in page for secret in secrets} == {owner == reader}
 
 
 @pytest.mark.usefixtures("unexpiring_caches")
@@ -224,9 +220,8 @@ async def test_changed_order_event_or_language_is_shown_immediately():
 
 
 @pytest.mark.usefixtures("unexpiring_caches")
-async def test_waitlisted_orders_share_a_skeleton_and_show_their_own_positions():
-    """Browsers whose different preferences lead to one translation share the skeleton too."""
-    view = RegistrationViewBuilder.view
+async def test_waitlisted_orders_share_a_rendering_and_show_their_own_positions():
+    """Browsers whose different preferences lead to one translation share the rendering too."""
     async with running_platform() as platform:
         event = await platform.open_event(**ONE_SEAT_EVENT)
         _, *links = [
@@ -241,25 +236,12 @@ async def test_waitlisted_orders_share_a_skeleton_and_show_their_own_positions()
                 for link, tags in zip(reversed(links), ("en", "en,de", "en,fr", "en,es"), strict=True)
             ]
 
-        with patch.object(RegistrationViewBuilder, "view", autospec=True, side_effect=view) as view_spy:
+        with spy_on_templates() as render:
             shared = await read_pages()
-        assert view_spy.call_count == 2
+        assert render.call_count == 1
         with plain_rendering():
             assert shared == await read_pages()
-
-
-async def test_skeleton_is_refreshed_every_second():
-    async with running_platform() as platform:
-        event = await platform.open_event(**EVENTS_BY_SCENARIO["free"])
-        links = [(await platform.register(event, order_body(f"Guest{n}"))).json()["link"] for n in range(3)]
-        next_minute_ms = (platform.clock.now_ms() // 60_000 + 1) * 60_000
-        for second in range(3):
-            with (
-                patch.object(platform.clock, "now_ms", return_value=next_minute_ms + second * 1_000),
-                patch.object(RegistrationViewBuilder, "_title", return_value=f"Second {second}"),
-            ):
-                for link in links:
-                    assert f"Second {second}" in (await platform.public.get(f"/r/{link}")).text
+        assert len(set(shared)) == len(links)
 
 
 def test_rendering_is_cached_per_minute_and_never_for_inputs_of_unknown_type():
