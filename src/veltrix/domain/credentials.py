@@ -14,6 +14,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import hmac
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from veltrix.domain.identifiers import COMMAND, EVENT, NOTICE, REGISTRATION, id_bytes
@@ -392,6 +393,7 @@ class Signer:
         return NOTICE + payload.hex()
 
 
+@lru_cache(maxsize=256)  # each ticket's QR code has it
 def short_event(event: str) -> str:
     """An event's id as 26 letters and digits that people can type, for links in QR codes."""
     return _encode(id_bytes(event))

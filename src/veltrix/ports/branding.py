@@ -5,12 +5,14 @@ The registration service stores it, and the notification service reads it.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
 from typing import Protocol
 
+from msgspec import Struct
 
-@dataclass(frozen=True, slots=True)
-class Branding:
+from veltrix.domain.values import replace
+
+
+class Branding(Struct, frozen=True):
     """An organizer's name, look, addresses and legal links. Each field may be empty."""
 
     name: str = ""

@@ -368,7 +368,7 @@ class Registration(OrderItems, Struct):
     @property
     def is_passed_on(self) -> bool:
         """Whether the registration was transferred away from its original buyer."""
-        return not self.is_current_holder(1)
+        return self.holder != 1 and not self.is_current_holder(1)
 
     def with_items(self, change: Callable[[Ticket], Ticket]) -> Registration:
         """Return a copy in which each item has passed through `change`."""

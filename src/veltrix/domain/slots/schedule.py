@@ -235,6 +235,8 @@ def tickets_without_slot(spec: EventSpec, registration: Registration) -> list[Ti
 def stranded_tickets(spec: EventSpec, registration: Registration) -> set[int]:
     """Return the numbers of the slot-only tickets that a cancelled slot has left without any slot."""
     closed = closed_slots(spec, registration)
+    if not closed:
+        return set()
     affected = {
         ticket.addon.ticket for ticket in registration.items if ticket.addon and ticket.slot in closed
     }

@@ -91,7 +91,7 @@ def regular_terms(
         if item.has_place and not item.donation:
             titles_by_terms[terms_of(item)][ticket_kind_label(spec, item.kind, fmt)] += 1
     if len(titles_by_terms) <= 1:
-        return next(iter(titles_by_terms), terms_of(None))
+        return next(iter(titles_by_terms)) if titles_by_terms else terms_of(None)
     colon = texts(fmt.language, "formats")["colon"]
     return " ".join(
         fmt.comma.join(f"{count} × {title}" for title, count in titles.items()) + f"{colon} {terms}"

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import Generic, TypeVar
 
-from cachetools import LRUCache
+from cachetools import FIFOCache
 
 from veltrix.domain import limits
 from veltrix.foundation.records.store import RecordStore
@@ -42,7 +42,8 @@ class FallbackCache(Generic[K, T]):
         self._read = read
         self._now_s = clock.monotonic_s
         self._fresh_s = fresh_s
-        self._entries: LRUCache[K, _Entry[T]] = LRUCache(max_entries)
+        # A refresh makes an entry the newest, so those in use stay, and a hit need not reorder anything.
+        self._entries: FIFOCache[K, _Entry[T]] = FIFOCache(max_entries)
         self._reads: dict[K, asyncio.Task[T]] = {}
 
     async def get(self, key: K) -> T:

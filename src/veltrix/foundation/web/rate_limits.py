@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import ipaddress
 import math
-import socket
 from collections import OrderedDict
 from collections.abc import Iterable, Mapping
+from functools import lru_cache, partial
 from typing import Protocol
 
 from starlette.types import Scope
@@ -20,6 +20,7 @@ from veltrix.ports.system import Clock
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 _HOPS_MAX = 20
+_CHECKED_ADDRESSES_CACHED = 4_096
 _ROUNDING_TOLERANCE = 1e-6
 _IPV6_PREFIX = 64
 _IPV6_SITE_PREFIX = 48
@@ -79,6 +80,10 @@ class RateLimiter:
         self._rate_per_s = rate_per_s
         self._burst = burst
         self._trusted_proxies = [ipaddress.ip_network(network, strict=False) for network in trusted_proxies]
+        # Each request asks about its proxy and its client, and parsing an address is slow.
+        self._is_trusted = lru_cache(_CHECKED_ADDRESSES_CACHED)(
+            partial(is_in_networks, networks=self._trusted_proxies)
+        )
         self._buckets = LocalBucketStore() if buckets is None else buckets
         self._key_prefix = name
 
@@ -143,9 +148,6 @@ class RateLimiter:
             return max(1, math.ceil(missing_tokens / self._rate_per_s))
         return 0
 
-    def _is_trusted(self, address: str) -> bool:
-        return is_in_networks(address, self._trusted_proxies)
-
 
 def client_network(address: str) -> str:
     """What counts as one client: an IPv4 address, or the /64 network of an IPv6 address."""
@@ -171,14 +173,9 @@ def site_network(address: str) -> str:
 
 
 def is_in_networks(address: str, networks: Iterable[Network]) -> bool:
-    """Every request through a proxy comes here, so the system parses the address: `ipaddress` is slow."""
-    parsed: ipaddress.IPv4Address | ipaddress.IPv6Address
     try:
-        if ":" in address:
-            parsed = ipaddress.IPv6Address(socket.inet_pton(socket.AF_INET6, address.partition("%")[0]))
-        else:
-            parsed = ipaddress.IPv4Address(socket.inet_pton(socket.AF_INET, address))
-    except (OSError, ValueError):
+        parsed = ipaddress.ip_address(address)
+    except ValueError:
         return False
     return any(parsed in network for network in networks)
 

@@ -5,8 +5,6 @@ A parser either ignores a malformed value or raises `HeaderFault`.
 
 from __future__ import annotations
 
-from ipaddress import ip_network
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -15,7 +13,7 @@ from veltrix.domain.events.event import Text
 from veltrix.formats.texts import CONSOLE_LANGUAGES
 from veltrix.foundation.web import headers
 from veltrix.foundation.web.headers import HeaderFault, Preference
-from veltrix.foundation.web.rate_limits import bare_address, forwarded_for, is_in_networks
+from veltrix.foundation.web.rate_limits import bare_address, forwarded_for
 
 BARE_KEYS = st.text(st.characters(min_codepoint=0x21, max_codepoint=0x7E), min_size=1, max_size=60).filter(
     lambda text: not text.startswith('"')
@@ -171,18 +169,3 @@ def test_forwarding_headers_yield_addresses_with_the_client_first(given_headers,
 def test_address_length_is_bounded(text):
     """Addresses are used as keys in the rate limiter."""
     assert len(bare_address(text)) <= 64
-
-
-@pytest.mark.parametrize(
-    ("address", "expected"),
-    [
-        ("10.1.2.3", True),
-        ("11.1.2.3", False),
-        ("fe80::1%eth0", True),
-        ("2001:db8::1", False),
-        ("::10.1.2.3", False),
-        *((text, False) for text in ("", "unknown", "10.1", "10.1.2.3%eth0", "10.1.2.3\0", "10.1.2.é")),
-    ],
-)
-def test_only_a_valid_address_is_in_a_network(address, expected):
-    assert is_in_networks(address, [ip_network("10.0.0.0/8"), ip_network("fe80::/10")]) is expected

@@ -7,7 +7,6 @@ recipients. Planning creates a notice (queued mail) for each person. Stopping a 
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
 
 import msgspec
@@ -26,6 +25,7 @@ from tests.support.notification.mails import notice_data, parse_mail, render_not
 from tests.support.webhook.delivering import KEY
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.values import replace
 from veltrix.formats.encoding.encryption import AddressHashes, encrypt_secret
 from veltrix.ports.branding import Branding
 from veltrix.ports.notification.admin_actions import (

@@ -111,7 +111,6 @@ class RegistrationPageView(NamedTuple):
     permissions: list[PermissionView]
     missing_files: list[str]  # the labels of the questions that still need an upload
     missing_answers: list[str]
-    terms: str  # the cancellation policy
     back: RefundPreview | None  # the refund if all tickets are cancelled now
     test_mode: bool  # whether the order was placed in test mode
     waiting: list[str]  # hints for a waitlisted order
@@ -246,7 +245,6 @@ class RegistrationViewBuilder:
             permissions=list(self._permissions()),
             missing_files=self._missing_files() if is_changeable else [],
             missing_answers=self._missing_answers() if is_changeable else [],
-            terms=self._cancellation_policy() if is_changeable else "",
             back=self._refund_preview(None),
             test_mode=registration.is_test_mode,
             waiting=list(self._waitlist_hints()) if status is RegistrationStatus.WAITLISTED else [],
@@ -257,6 +255,14 @@ class RegistrationViewBuilder:
             invitation=self._invitation_link(),
             order_again=self._order_again_label(),
             entry=entry_view(registration, self._event, self._fmt) if only_ticket is None else None,
+        )
+
+    def cancellation_policy(self, view: RegistrationPageView) -> str:
+        """Describe the refund terms. They are not part of the view, because only one dialog shows them."""
+        if not (self._can_change and RegistrationStatus(view.status) in ACTIVE):
+            return ""
+        return refund_terms_for(
+            self._event.spec, self._registration, self._now_ms, self._language, self._only_ticket
         )
 
     def _order_again_label(self) -> str:
@@ -330,11 +336,6 @@ class RegistrationViewBuilder:
             yield self._text["waits_rule"]
         if any(item.price_minor for item in self._registration.tickets_and_donations()):
             yield self._text["pay_waits"]
-
-    def _cancellation_policy(self) -> str:
-        return refund_terms_for(
-            self._event.spec, self._registration, self._now_ms, self._language, self._only_ticket
-        )
 
     def _visit_deadline_text(self) -> str:
         """Until when cancelling returns the visit to the pass that paid for this occurrence."""
@@ -553,8 +554,7 @@ class RegistrationViewBuilder:
         is_code_hidden = self._only_ticket is None and ticket.is_transferred
         is_usable = is_changeable or (ticket.active and not self._is_locked and self._has_late_slots())
         is_valid = is_usable and registration.status is RegistrationStatus.CONFIRMED and not is_code_hidden
-        has_code = is_valid and ticket.admits
-        code = self._signer.ticket_code(event.id, ticket.number, ticket.holder) if has_code else ""
+        code, qr = self._code_and_qr(ticket) if is_valid and ticket.admits else ("", "")
         name, email = self._attendee(index, ticket)
         seat_id = registration.seat_of(ticket)
         group = registration.group_of(ticket)
@@ -563,8 +563,7 @@ class RegistrationViewBuilder:
         else:  # a group is cancelled through its first ticket, and only if the order has other items
             has_other_items = len(registration.tickets_and_donations()) > len(group)
             is_cancellable_alone = not ticket.part_of and has_other_items
-        transferred = ticket.passed_on is not UNSET
-        ended_key = "ticket_passed_on" if transferred else "ticket_cancelled"
+        ended_key = "ticket_passed_on" if ticket.passed_on is not UNSET else "ticket_cancelled"
         return TicketView(
             number=ticket.number,
             place=registration.place_of(ticket.number),
@@ -576,7 +575,7 @@ class RegistrationViewBuilder:
             email=email,
             checked_in=ticket.is_checked_in(event.spec.current_day(self._now_ms)),
             ticket_code=code,
-            qr=Markup(code and self._links.ticket_qr_code(event.id, code).svg()),  # noqa: S704 - only a path
+            qr=qr,
             may_cancel=is_changeable and is_cancellable_alone and self._may_cancel(ticket),
             back=None if ticket.part_of else self._refund_preview(ticket),
             may_pass_on=is_changeable
@@ -595,6 +594,11 @@ class RegistrationViewBuilder:
             group_size=len(group),
             is_donation=bool(ticket.donation),
         )
+
+    def _code_and_qr(self, ticket: Ticket) -> tuple[str, str]:
+        """The ticket's code, and its QR code as SVG."""
+        code = self._signer.ticket_code(self._event.id, ticket.number, ticket.holder)
+        return code, Markup(self._links.ticket_qr_code(self._event.id, code).svg())  # noqa: S704 - only a path
 
     def _claim_link(self, index: int, ticket: Ticket) -> str:
         """The link with which a ticket's attendee enters missing details; empty if none are missing. The
@@ -710,7 +714,7 @@ class RegistrationViewBuilder:
                 spec, registration, order_of(registration), statement, deadline_ms, fmt
             )
         is_over = spec.has_ended(self._now_ms) or self._event.status is EventStatus.ENDED
-        starts = [occurrence.event.spec.starts_ms() for occurrence in self.summed_occurrences]
+        dates = self.summed_occurrences if len(self.summed_occurrences) > 1 else ()
         payer_note_key = "back_rest_to_payer" if statement.own_minor else "back_to_payer"
         return view._replace(
             transfer=transfer,
@@ -721,7 +725,7 @@ class RegistrationViewBuilder:
             online=owes and bool(spec.payment and spec.payment.online) and is_payable_online,
             door_instead=bool(transfer and spec.payment and spec.payment.at_door)
             and bank_transfer_is_late(spec, self._now_ms),
-            dates=tuple(fmt.when(start, spec.time_zone, short=True) for start in starts if len(starts) > 1),
+            dates=tuple(fmt.when(date.event.spec.starts_ms(), spec.time_zone, short=True) for date in dates),
         )
 
 

@@ -53,21 +53,20 @@ class Placeholders:
 
     def insert(self, value: Any) -> Any:
         """Return a copy of `value` in which the personal values are recursively replaced by placeholders."""
-        indexes = self._fields.get(type(value))
-        if indexes is not None:
-            items = list(value)
-            for index in indexes:
-                if items[index]:
-                    items[index] = self.insert(items[index])
-            return tuple.__new__(type(value), items)
+        if not value:
+            return value
+        if isinstance(value, (str, int)):
+            self._values.append(value)
+            return f"{_DELIMITER}{len(self._values) - 1}{_DELIMITER}"
         if isinstance(value, list):
             return list(map(self.insert, value))
         if isinstance(value, dict):
             return {name: self.insert(item) for name, item in value.items()}
-        if not value:
-            return value
-        self._values.append(value)
-        return f"{_DELIMITER}{len(self._values) - 1}{_DELIMITER}"
+        items = list(value)
+        for index in self._fields[type(value)]:
+            if items[index]:
+                items[index] = self.insert(items[index])
+        return tuple.__new__(type(value), items)
 
     def fill(self, parts: Sequence[bytes]) -> bytes:
         """Join `parts`, which alternate between HTML and placeholder numbers, with the escaped values."""

@@ -89,14 +89,12 @@ class InvoicePart:
         """
         registration = access.registration
         invoices = self._invoices
-        language = self._pages.language(request)
         if access.ticket_number is not None or not (
             registration.has_price() or registration.invoices or registration.booking
         ):
             return None
-        try:
-            invoicing_settings = await invoices.details.load(access.cached_event.event.organizer)
-        except Problem:
+        invoicing_settings = await invoices.details.offered(access.cached_event.event.organizer)
+        if invoicing_settings is None:
             return None
         bill = next(iter(await invoices.bills_for(access, key=None)), None)
         if bill is None or not (bill.documents or bill.total_minor):
@@ -104,7 +102,7 @@ class InvoicePart:
         issued = [(invoice, content) for invoice, content, *_ in await invoices.documents(bill) if content]
         invoice_texts = await invoices.current_texts(bill)
         dialog = {
-            "t": texts(language, "invoices")["page"],  # the translated texts
+            "t": texts(self._pages.language(request), "invoices")["page"],  # the translated texts
             "receipt": invoicing_settings.receipts,
             "is_test_mode": await invoices.uses_test_money(access),
             # An invoice was requested at checkout, and is not issued yet.

@@ -248,16 +248,12 @@ class RegistrationRenderer:
         message: str = "",
         placeholders: Placeholders | None = None,
     ) -> HttpResponse:
-        language = self._pages.language(request)
-        response = self._pages.page(
-            request,
-            template,
-            placeholders,
-            **values,
-            said=message,
-            errors=faults_by_field(problem, language),
-            problem=None if problem is None else problem.body(language, request.trace_id),
-        )
+        values = values | {"said": message, "errors": {}, "problem": None}
+        if problem is not None:
+            language = self._pages.language(request)
+            values["errors"] = faults_by_field(problem, language)
+            values["problem"] = problem.body(language, request.trace_id)
+        response = self._pages.page(request, template, placeholders, **values)
         if problem is not None:
             response.status = problem.status
         return response
@@ -341,7 +337,9 @@ class RegistrationRenderer:
         colour = request.page.branding.colour
         page = OrderPageBuilder(access, event, view, sections, fmt).build(colour, translated.validity)
         schedules = order_schedule(access, event, view, fmt)
-        if placeholders is not None:
+        if placeholders is None:
+            sections["cancellation_policy"] = builder.cancellation_policy(view)
+        else:
             view, page = placeholders.insert(view), placeholders.insert(page)
             sections["invoices"] = _invoice_summary(sections["invoices"])
         registration, action = access.registration, lenient_query(request.scope).get("done", "")

@@ -153,7 +153,7 @@ class BookingSection:
     async def build_view(self, request: HttpRequest, access: RegistrationAccess) -> BookingSectionView | None:
         """Build the section; None for a single ticket's link, or if there are no other occurrences."""
         registration = access.registration
-        if access.ticket_number is not None:
+        if access.ticket_number is not None or not registration.booking:
             return None
         booking = await self._booked_occurrences.order_occurrences(registration)
         occurrences = booking.held  # the occurrences whose tickets the buyer has not transferred

@@ -194,7 +194,7 @@ async def test_buyers_who_share_a_rendering_see_nothing_of_each_other():
             tickets = [{"category": "std"}, {"category": "std", "attendee": {"name": f"Guest of {name}"}}]
             body = order_body(name, referral=referral, seats=tickets)
             order = (await platform.register(event, body)).json()
-            codes = [ticket["ticket_code"] for ticket in order["registration"]["seats"]]
+            codes = [ticket["ticket"] for ticket in order["registration"]["seats"]]
             qr_codes = [ticket_qr_code(platform.service.settings.base_url, event, code) for code in codes]
             secrets = [name, f"Guest of {name}", body["contact"]["email"], order["link"]]
             secrets_by_link[order["link"]] = secrets + [qr_code.svg() for qr_code in qr_codes]
