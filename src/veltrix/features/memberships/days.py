@@ -9,7 +9,7 @@ from __future__ import annotations
 from datetime import date
 
 from veltrix.formats.formatting.formats import local_day
-from veltrix.foundation.records.organizer_zone import organizer_time_zone
+from veltrix.ports.organizer_zone import organizer_time_zone
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 

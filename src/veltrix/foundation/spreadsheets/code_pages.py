@@ -10,12 +10,12 @@ from typing import Final
 
 from babel.core import get_global
 
-from veltrix.foundation.records.organizer_zone import organizer_time_zone
 from veltrix.foundation.spreadsheets.file_overview import CodePage
 from veltrix.foundation.web.operations import QueryParam
 from veltrix.foundation.web.problems import invalid_query
 from veltrix.foundation.web.signatures import Query
 from veltrix.ports.branding import Brandings
+from veltrix.ports.organizer_zone import organizer_time_zone
 from veltrix.ports.queries import Queries
 
 ENCODING: Final = QueryParam(
