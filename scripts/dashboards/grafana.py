@@ -20,6 +20,7 @@ from veltrix.observability.rules.model import RUNBOOKS
 
 TAG: Final = "veltrix"
 SOURCE: Final = model.DataSourceRef(type_val="prometheus", uid="${datasource}")
+_EMPTY_TEXT: Final = "none"
 _PanelBuilder = stat.Panel | table.Panel | timeseries.Panel
 
 
@@ -103,7 +104,7 @@ def _panel(panel: Panel, panel_id: int, place: GridPosition) -> _PanelBuilder:
         builder.ThresholdsConfig().mode(model.ThresholdsMode.ABSOLUTE).steps(_steps(panel))
     )
     if panel.no_data_reason:
-        panel_builder.no_value("none")
+        panel_builder.no_value(_EMPTY_TEXT)
     for index, query in enumerate(panel.queries):
         panel_builder.with_target(_query(panel, query, chr(ord("A") + index)))
     return panel_builder
@@ -139,13 +140,21 @@ def _position(place: GridPosition) -> model.GridPos:
 def _stat(panel: Panel) -> stat.Panel:
     calculation = common_builder.ReduceDataOptions().calcs(["lastNotNull"])
     mode = common.BigValueColorMode.BACKGROUND if panel.thresholds else common.BigValueColorMode.VALUE
-    return (
+    tile = (
         stat.Panel()
         .reduce_options(calculation)
         .color_mode(mode)
         .graph_mode(common.BigValueGraphMode.NONE)
         .text_mode(common.BigValueTextMode.AUTO)
     )
+    return tile.mappings([_neutral_when_empty()]) if panel.no_data_reason else tile
+
+
+def _neutral_when_empty() -> model.SpecialValueMap:
+    """Without this mapping, an empty tile has the colour of its lowest threshold, which may be red."""
+    result = model.ValueMappingResult(text=_EMPTY_TEXT, color="text")
+    options = model.DashboardSpecialValueMapOptions(match=model.SpecialValueMatch.NULL_AND_NAN, result=result)
+    return model.SpecialValueMap(options=options)
 
 
 def _table(_: Panel) -> table.Panel:

@@ -167,3 +167,22 @@ def test_row_headings_are_collapsible_row_panels():
         assert [row.title for row in rows] == [
             row.title for board in BOARDS if board.uid == path.stem for row in board.rows
         ]
+
+
+def test_a_tile_that_may_be_empty_then_has_no_warning_colour():
+    """Grafana would use the colour of the lowest threshold."""
+    tiles = [
+        panel
+        for path in DASHBOARD_FILES
+        for panel in json.loads(path.read_text(encoding="utf-8"))["panels"]
+        if panel["type"] == "stat" and "Empty:" in panel["description"]
+    ]
+    assert tiles
+    for tile in tiles:
+        (mapping,) = tile["fieldConfig"]["defaults"]["mappings"]
+        options = mapping["options"]
+        assert (mapping["type"], options["match"], options["result"]["color"]) == (
+            "special",
+            "null+nan",
+            "text",
+        )
