@@ -12,12 +12,11 @@ from tests.support.browser import browser
 from tests.support.clock import HANG_TIMEOUT_S
 from tests.support.console.browsing import running_console
 from tests.support.console.door_page import scan, wait_on_page
-from tests.support.deploy.nginx import nginx, replace_all
+from tests.support.deploy.nginx import nginx
+from tests.support.deploy.proxies import caddy_command
 from tests.support.e2e.running import until
 from tests.support.engines import free_port, running
-from tests.support.paths import DEPLOY
 from tests.support.platform import order_body
-from tests.support.programs import program
 from tests.support.serving import served_app
 from veltrix.domain import limits
 from veltrix.formats.texts import texts
@@ -27,18 +26,6 @@ MIB = 2**20
 TICKETS_SAVED_OFFLINE = "document.querySelector('article').dataset.kept"
 CHECK_IN_PAGE_SAVED_OFFLINE = "document.querySelector('[data-door]').dataset.kept"
 ENTRY_REFUSED = "no"
-
-
-def caddy_command(directory, port, backend_address):
-    """Write the example Caddy configuration, and return the command that runs it."""
-    options = f"admin off\nauto_https off\nstorage file_system {directory}\ndefault_bind 127.0.0.1"
-    changes = {
-        "\n{\n": f"\n{{\n{options}\n",
-        "\ntickets.example.org {": f"\nhttp://127.0.0.1:{port} {{",
-        "127.0.0.1:8080": backend_address,
-    }
-    (directory / "Caddyfile").write_text(replace_all((DEPLOY / "proxies" / "Caddyfile").read_text(), changes))
-    return [program("caddy"), "run", "--config", str(directory / "Caddyfile")]
 
 
 @pytest.fixture(params=[nginx, caddy_command])

@@ -33,7 +33,7 @@ def caddy(directory, port, backend, certificate):
     text = replace_all(
         text, {
             "\ntickets.example.org {": f"\nhttps://127.0.0.1:{port} {{\n\t{tls}",
-            "reverse_proxy 127.0.0.1:8080 {\n\t\tflush": f"reverse_proxy {PATH}* {backend} {{\n\t\tflush",
+            "\treverse_proxy 127.0.0.1:8080": f"\treverse_proxy {PATH}* {backend}",
         }
     )  # fmt: skip
     options = f"admin off\nauto_https off\nstorage file_system {directory}\ndefault_bind 127.0.0.1"

@@ -2,47 +2,26 @@
 
 from __future__ import annotations
 
-import socket
-import subprocess
-from contextlib import ExitStack, asynccontextmanager, contextmanager
+from contextlib import ExitStack, asynccontextmanager
 
 import httpx
 import pytest
 
 from tests.support.browser import browser
 from tests.support.clock import HANG_TIMEOUT_S
+from tests.support.deploy.proxies import lab_balancer
 from tests.support.payments.shop import eventually
 from tests.support.platform import running_platform
-from tests.support.programs import program
 from tests.support.serving import served_app
 from tests.support.site.ticket_form import registrations
 from veltrix.app.operations_server import OperationsApp, State, Status
 from veltrix.observability.metrics import Metrics
-from veltrix.ops.setup.cluster_files.generator import TEMPLATES
 
 HEADING = "document.querySelector('h1')?.textContent"
 IS_WAITING = f"{HEADING} === 'One moment, please'"
 IS_LOADED = "document.readyState === 'complete'"
 
 pytestmark = pytest.mark.parametrize("has_balancer", [False, True])
-
-
-@contextmanager
-def load_balancer(directory, server_url):
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        configuration = directory / "haproxy.cfg"
-        configuration.write_text(
-            TEMPLATES.get_template("balancer.cfg.j2").render(
-                address=f"fd@{listener.fileno()}", servers=[f"web {server_url.removeprefix('http://')}"]
-            )
-        )
-        with subprocess.Popen(
-            [program("haproxy"), "-f", configuration], pass_fds=[listener.fileno()]
-        ) as process:
-            try:
-                yield f"http://127.0.0.1:{listener.getsockname()[1]}"
-            finally:
-                process.terminate()
 
 
 @asynccontextmanager
@@ -60,7 +39,8 @@ async def starting_process(directory, has_balancer):
 
     async with served_app(operations) as server_url:
         with ExitStack() as stack:
-            url = stack.enter_context(load_balancer(directory, server_url)) if has_balancer else server_url
+            address = server_url.removeprefix("http://")
+            url = stack.enter_context(lab_balancer(directory, [address])) if has_balancer else server_url
             async with httpx.AsyncClient(base_url=url, trust_env=False, timeout=HANG_TIMEOUT_S) as client:
                 await serve(None)
                 yield client, serve

@@ -125,7 +125,7 @@ class TicketPage:
     async def worker(self, request: HttpRequest) -> HttpResponse:
         """The service worker that caches the page for offline use. Its path determines its scope."""
         response = self._pages.file("ticket_worker.js")
-        response.headers.append((b"cache-control", b"public, max-age=60"))  # for a proxy
+        response.headers.append((b"cache-control", b"public, max-age=60, immutable"))  # for a proxy
         return response
 
 

@@ -268,4 +268,5 @@ async def test_service_worker_is_cacheable_but_order_pages_are_not():
         link = (await platform.register(await platform.open_event())).json()["link"]
         page = await platform.public.get(f"/r/{link}", headers={"Accept-Encoding": "br, gzip"})
         assert (page.headers["cache-control"], page.headers.get("content-encoding")) == ("no-store", None)
-        assert (await platform.public.get("/r/worker.js")).headers["cache-control"] == "public, max-age=60"
+        worker = await platform.public.get("/r/worker.js")
+        assert worker.headers["cache-control"] == "public, max-age=60, immutable"

@@ -124,7 +124,8 @@ async def test_request_survives_a_stopped_process_behind_another_hosts_load_bala
     """No health check has noticed the stopped process yet."""
     async with served_app(Response("served")) as url:
         replacements = {
-            "    default-server .*": "",
+            "    default-server check .*": "",
+            " track .*": "",
             "registration 127.0.0.1:8080": "registration unix@stopped",
             "127.0.0.1:8080": url.removeprefix("http://"),
         }
