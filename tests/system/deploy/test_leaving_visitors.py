@@ -30,8 +30,9 @@ CADDY_COMMANDS = {
 }
 # The first host has no process of its own, so each request passes two load balancers.
 ONLY_OTHER_HOSTS = {r"    server 127\.0\.0\.1 127\.0\.0\.1:\d+.*\n": "", r".*srv_is_up.*": ""}
+BALANCERS = ["lab", "two hosts"]
 
-pytestmark = pytest.mark.parametrize("proxy", ["lab", "two hosts", *CADDY_COMMANDS])
+behind_each_proxy = pytest.mark.parametrize("proxy", [*BALANCERS, *CADDY_COMMANDS])
 
 
 def start_proxy(stack, proxy, directory, address):
@@ -57,6 +58,7 @@ class Shop:
 
     def __init__(self, platform, event):
         self.platform, self.event, self.port = platform, event, 0
+        self.intake = platform.service.foundation.submitter.gateway.intake
         self.begun, self.ended = [], []
 
     async def __call__(self, scope, receive, send):
@@ -84,14 +86,12 @@ class Shop:
                 await asyncio.sleep(POLL_S)
 
     def queue_until_the_visitor_leaves(self):
-        intake = self.platform.service.foundation.submitter.gateway.intake
-
         async def wait_to_be_read(_stage, route, _event):
             if "{event}" in route:
                 await until(lambda: CLIENT_CLOSED in self.begun[0], "the closed connection")
             return True
 
-        return patch.object(intake, "wait_to_be_read", wait_to_be_read)
+        return patch.object(self.intake, "wait_to_be_read", wait_to_be_read)
 
 
 @asynccontextmanager
@@ -104,6 +104,7 @@ async def shop_behind(proxy, directory):
                 yield shop
 
 
+@behind_each_proxy
 async def test_a_queued_page_is_not_rendered_for_a_visitor_who_has_left(proxy, tmp_path, monkeypatch):
     monkeypatch.setattr(asgi, "_ABANDONED_AFTER_S", 0)
     async with shop_behind(proxy, tmp_path) as shop:
@@ -119,6 +120,7 @@ async def test_a_queued_page_is_not_rendered_for_a_visitor_who_has_left(proxy, t
     assert len(shop.begun) == 1
 
 
+@behind_each_proxy
 async def test_a_stream_arrives_unbuffered_and_ends_with_its_visitor(proxy, tmp_path):
     async with shop_behind(proxy, tmp_path) as shop, asyncio.timeout(HANG_TIMEOUT_S):
         reader, writer = await shop.send(f"GET /v1/events/{shop.event}/seats/stream")
@@ -127,6 +129,7 @@ async def test_a_stream_arrives_unbuffered_and_ends_with_its_visitor(proxy, tmp_
         await until(lambda: shop.ended, "the end of the stream")
 
 
+@behind_each_proxy
 async def test_a_queued_form_learns_that_its_visitor_has_left(proxy, tmp_path):
     """A form without an idempotency key would otherwise take effect twice after a second click."""
     async with shop_behind(proxy, tmp_path) as shop:
@@ -137,6 +140,23 @@ async def test_a_queued_form_learns_that_its_visitor_has_left(proxy, tmp_path):
             await until(lambda: shop.ended, "the end of the request")
 
 
+@pytest.mark.parametrize("proxy", CADDY_COMMANDS)
+async def test_a_queued_order_is_placed_although_caddy_aborts_its_request(proxy, tmp_path):
+    is_queued = asyncio.Event()
+
+    async def wait_for_turn(*_):
+        is_queued.set()
+        await until(lambda: CLIENT_CLOSED in shop.begun[0], "the closed connection")
+
+    async with shop_behind(proxy, tmp_path) as shop:
+        with patch.object(shop.intake, "wait_for_turn", wait_for_turn):
+            _, writer = await shop.send_order(1)
+            await asyncio.wait_for(is_queued.wait(), HANG_TIMEOUT_S)
+            writer.close()
+            await shop.wait_for_orders(1)
+
+
+@pytest.mark.parametrize("proxy", BALANCERS)
 async def test_orders_are_placed_although_their_visitors_leave_at_once(proxy, tmp_path):
     async with shop_behind(proxy, tmp_path) as shop:
         for number in range(20):
