@@ -19,7 +19,7 @@ from tests.support.deploy.proxies import (
 )
 from tests.support.e2e.running import key_of, until
 from tests.support.engines import free_port, running
-from tests.support.platform import POLL_S, order_body, running_platform
+from tests.support.platform import POLL_S, fast_settings, order_body, running_platform
 from veltrix.foundation.web.requests import CLIENT_CLOSED
 from veltrix.services.registration import asgi
 
@@ -96,7 +96,8 @@ class Shop:
 
 @asynccontextmanager
 async def shop_behind(proxy, directory):
-    async with running_platform() as platform:
+    # A heartbeat would reveal a closed connection to any proxy.
+    async with running_platform(fast_settings(stream_heartbeat_s=3600)) as platform:
         shop = Shop(platform, await platform.open_event(pools=[{"key": "main", "capacity": 99}]))
         async with veltrix_server(shop) as address:
             with ExitStack() as stack:
@@ -121,12 +122,12 @@ async def test_a_queued_page_is_not_rendered_for_a_visitor_who_has_left(proxy, t
 
 
 @behind_each_proxy
-async def test_a_stream_arrives_unbuffered_and_ends_with_its_visitor(proxy, tmp_path):
+async def test_a_stream_arrives_unbuffered_and_is_closed_with_its_visitor(proxy, tmp_path):
     async with shop_behind(proxy, tmp_path) as shop, asyncio.timeout(HANG_TIMEOUT_S):
         reader, writer = await shop.send(f"GET /v1/events/{shop.event}/seats/stream")
         await reader.readuntil(b"data: ")
         writer.close()
-        await until(lambda: shop.ended, "the end of the stream")
+        await until(lambda: CLIENT_CLOSED in shop.begun[0], "the closed connection")
 
 
 @behind_each_proxy

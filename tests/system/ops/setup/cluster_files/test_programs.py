@@ -112,12 +112,15 @@ async def test_drained_process_leaves_all_load_balancers_without_refusing_a_requ
     async with served_app(Response("served")) as url:
         replacements = {
             "127.0.0.1:8080": url.removeprefix("http://"),
-            "default_backend ready": r"\g<0>\n    http-response set-header Ready %[nbsrv(ready)]",
+            "default_backend ready": r"\g<0>\n    http-response set-header Ready %[nbsrv(ready)]"
+            r"\n    http-response set-header Orders %[nbsrv(orders)]",
         }
         async with load_balancer(root, replacements) as client:
             assert (await client.get("/")).headers["ready"] == "2"
             await order_during("drain", ready_servers="0")
+            assert (await client.get("/")).headers["orders"] == "0"
             await order_during("end-drain", ready_servers="2")
+            assert (await client.get("/")).headers["orders"] == "2"
 
 
 async def test_request_survives_a_stopped_process_behind_another_hosts_load_balancer(root):
@@ -130,8 +133,9 @@ async def test_request_survives_a_stopped_process_behind_another_hosts_load_bala
             "127.0.0.1:8080": url.removeprefix("http://"),
         }
         async with load_balancer(root, replacements) as client:
-            assets = [await client.get("/assets/kit.css") for _ in range(10)]
-            orders = [await client.post("/line/event") for _ in range(10)]
+            visitors = [{"x-forwarded-for": f"192.0.2.{number}"} for number in range(10)]
+            assets = [await client.get("/assets/kit.css", headers=visitor) for visitor in visitors]
+            orders = [await client.post("/e/event", headers=visitor) for visitor in visitors]
     assert {response.status_code for response in assets} == {200}
     # Only the browser may repeat a POST.
     assert {(order.status_code, "veltrix-waiting" in order.headers) for order in orders} == {
