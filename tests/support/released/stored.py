@@ -331,6 +331,7 @@ NEW_IN_TEMPLATES = ExpectedChange(
 )
 CORRECTED = [
     NEW_IN_TEMPLATES,
+    ExpectedChange("Another library encodes the same link.", r"/v1/\w+/\w+/qr-code\b.*", "sha256"),
     ExpectedChange(
         "A job's command waits for supported rules before it enters the log.",
         r"/v1/events/\w+/seats",
