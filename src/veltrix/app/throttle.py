@@ -17,11 +17,6 @@ _BUSY_ITERATION_S: Final = 0.005
 _STEP_S: Final = 0.005
 _STEPS_MAX: Final = 50
 _REQUESTS_STEP_S: Final = 0.05
-CALM_S: Final = 0.2
-"""How long the load must stay low before a rush counts as over.
-
-Requests complete in batches, so short lulls are normal.
-"""
 
 
 class MailThrottle:
@@ -60,7 +55,7 @@ class MailThrottle:
         now_s = self._clock.monotonic_s()
         if self._open_requests() >= limits.RUSH_OPEN_REQUESTS:  # enough waiting requests to count as a rush
             self._last_busy_s = now_s
-        elif now_s - self._last_busy_s >= CALM_S:
+        elif now_s - self._last_busy_s >= limits.RUSH_CALM_S:
             self._busy_since_s = None
             return False
         if self._busy_since_s is None:

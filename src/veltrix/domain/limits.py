@@ -572,6 +572,7 @@ FACTS_POLL_S: Final = 5.0
 RUSH_OPEN_REQUESTS: Final = 8
 RUSH_DELAY_S: Final = 30.0
 RUSH_YIELD_MAX_S: Final = 10.0
+RUSH_CALM_S: Final = 0.2  # a shorter lull does not end a rush, because requests complete in batches
 NOTICE_RECENT_MAX: Final = 16_384  # about 2 KB each
 NOTICE_HINTS_MAX: Final = 40 * NOTICE_BATCH_MAX  # published facts that the planner buffers
 ATTEMPTS_KEPT_MAX: Final = 50

@@ -1,6 +1,6 @@
 """Tests of `MailThrottle`, which pauses mail sending while many HTTP requests wait for a response.
 
-The pause starts at `RUSH_OPEN_REQUESTS` waiting requests. It ends after `CALM_S` seconds below that
+The pause starts at `RUSH_OPEN_REQUESTS` waiting requests. It ends after `RUSH_CALM_S` seconds below that
 threshold, or after `RUSH_DELAY_S` seconds at the latest.
 """
 
@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 
 from veltrix.adapters.system import SystemClock
-from veltrix.app.throttle import CALM_S, MailThrottle
+from veltrix.app.throttle import MailThrottle
 from veltrix.domain import limits
 
 
@@ -50,8 +50,8 @@ async def test_mail_waits_until_load_stays_below_threshold() -> None:
         await throttle.wait_while_busy()
     assert not await _may_send(throttle)
     requests.waiting -= 1
-    assert throttle.requests_first(), "requests keep their priority over mail until CALM_S has passed"
-    clock.elapsed_s += 2 * CALM_S
+    assert throttle.requests_first(), "requests keep their priority over mail until the calm has lasted"
+    clock.elapsed_s += 2 * limits.RUSH_CALM_S
     assert await _may_send(throttle)
 
 
@@ -65,7 +65,7 @@ async def test_sustained_load_delays_mail_only_for_a_limited_time() -> None:
     assert await _may_send(throttle)
     assert await _may_send(throttle)
     requests.waiting = 0
-    clock.elapsed_s += 2 * CALM_S
+    clock.elapsed_s += 2 * limits.RUSH_CALM_S
     assert await _may_send(throttle)
     requests.waiting = limits.RUSH_OPEN_REQUESTS
     assert not await _may_send(throttle)

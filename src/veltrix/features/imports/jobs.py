@@ -336,7 +336,7 @@ class ImportJobs:
         )
         # Jobs slow down while visitors' requests are waiting. Declare the import's own requests, so that the
         # runner does not mistake them for visitors.
-        self._jobs.open_requests += self._settings.current.import_in_flight
+        self._jobs.rush.job_requests += self._settings.current.import_in_flight
         unsaved_rows = list[RowReport]()
         needs_retry = False
         try:
@@ -353,7 +353,7 @@ class ImportJobs:
                         needs_retry = needs_retry or _is_interrupted(row)
                         unsaved_rows.append(row)
         finally:
-            self._jobs.open_requests -= self._settings.current.import_in_flight
+            self._jobs.rush.job_requests -= self._settings.current.import_in_flight
             await self._add_results(context, unsaved_rows)
         context.progress.mails = import_run.mail_count
         if needs_retry:

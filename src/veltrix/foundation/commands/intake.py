@@ -221,6 +221,11 @@ class Intake:
         """Whether any registration is waiting to start."""
         return bool(self._start_queue.waiting_by_group or self._parse_queue.waiting_by_group)
 
+    @property
+    def backlog(self) -> int:
+        """How many requests of any kind are waiting for their turn."""
+        return sum(queue.arrived - queue.departed for queue in (self._start_queue, *self._queues.values()))
+
     def ahead(self, queue_entry: QueueEntry) -> int:
         """How many registrations arrived before this one and have not started."""
         return max(0, queue_entry.number - self._start_queue.departed)

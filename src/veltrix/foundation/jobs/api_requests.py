@@ -62,11 +62,11 @@ class JobApiClient:
         )
         request.series = series
         operation = self._router.find(path)[0].operations[method]
-        self._jobs.open_requests += 1
+        self._jobs.rush.job_requests += 1
         try:
             response = await call_as(context.key, operation, request)
         finally:
-            self._jobs.open_requests -= 1
+            self._jobs.rush.job_requests -= 1
         assert isinstance(response, HttpResponse), "jobs call no operation that streams"
         if response.status == _UNDECIDED:
             raise Problem("overloaded")

@@ -36,6 +36,7 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import command_id, partition_of
 from veltrix.foundation.commands.gateway import CommandGateway
+from veltrix.foundation.commands.rush import RushDetector
 from veltrix.foundation.commands.submitter import canonical_json
 from veltrix.foundation.jobs.due_work import INTERNAL, Retries, problem_code
 from veltrix.foundation.jobs.stalls import WorkKind
@@ -243,6 +244,7 @@ class JobRunner:
         entropy: Entropy,
         signer: Signer,
         gateway: CommandGateway,
+        rush: RushDetector,
         retries: Retries,
         meters: Meters,
     ) -> None:
@@ -250,11 +252,10 @@ class JobRunner:
         self._clock = clock
         self._entropy = entropy
         self._gateway = gateway
+        self.rush = rush
         self._retries = retries
         self._meters = meters
         self.records = RecordStore(documents, signer, entropy, KIND, Job)
-        self.open_requests = 0
-        """The number of open requests that jobs have sent. Throttling does not count them as load."""
         self.kinds: dict[str, JobKind[Any, Any]] = {}
         self._wake = asyncio.Event()
         self._tasks: dict[str, asyncio.Task[None]] = {}
@@ -432,19 +433,14 @@ class JobRunner:
         While other requests are open, the job sleeps as long as it has worked. Under heavy load it waits
         longer, but with a timeout, so that it still finishes.
         """
-        gateway, now_s = self._gateway, self._clock.monotonic_s
+        now_s = self._clock.monotonic_s
         began_s = now_s()
 
         async def throttle() -> None:
             nonlocal began_s
             worked_s, until_s = now_s() - began_s, now_s() + limits.RUSH_YIELD_MAX_S
-            await asyncio.sleep(
-                min(worked_s, _THROTTLE_MAX_S) if gateway.waiting_requests > self.open_requests else 0
-            )
-            while (  # noqa: ASYNC110 - no event signals the number of requests
-                gateway.waiting_requests - self.open_requests >= limits.RUSH_OPEN_REQUESTS
-                and now_s() < until_s
-            ):
+            await asyncio.sleep(min(worked_s, _THROTTLE_MAX_S) if self.rush.is_anybody_waiting else 0)
+            while self.rush.is_rush() and now_s() < until_s:  # noqa: ASYNC110 - no event signals a rush
                 await asyncio.sleep(_POLL_S)
             began_s = now_s()
 
@@ -453,8 +449,7 @@ class JobRunner:
     @property
     def max_concurrent_requests(self) -> int:
         """How many requests a job may send concurrently: fewer while other requests are open."""
-        idle = self._gateway.waiting_requests <= self.open_requests
-        return _JOB_REQUESTS_AT_ONCE if idle else _JOB_REQUESTS_UNDER_LOAD
+        return _JOB_REQUESTS_UNDER_LOAD if self.rush.is_anybody_waiting else _JOB_REQUESTS_AT_ONCE
 
     async def _claim_due(self) -> None:
         """Claim due jobs, by organizer in turn, up to this process's limit of concurrent jobs."""

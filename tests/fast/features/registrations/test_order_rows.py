@@ -91,6 +91,26 @@ async def test_a_new_row_gets_its_text_in_the_same_write_unless_the_vault_is_slo
         assert await platform_row_differences(platform) == []
 
 
+async def test_search_texts_wait_for_the_end_of_a_rush_and_searches_find_the_same():
+    async with running_platform() as platform:
+        event, *_ = await sale(platform)
+        await asyncio.sleep(10)
+        gateway = platform.service.foundation.submitter.gateway
+        gateway.waiting_requests += limits.RUSH_OPEN_REQUESTS
+        orders = [await order_by_transfer(platform, event, name) for name in ("Cy", "Cyd", "Di")]
+        await asyncio.sleep(10 * limits.RUSH_YIELD_MAX_S)
+        assert orders[-1]["id"] in await platform.order_rows.select(event, Label.DUE, 0, 9)
+        assert len(await platform.order_rows.without_text(0, 9)) == 3
+        found = await read(platform, f"/v1/events/{event}/registrations?q=cy")
+        assert len(found["items"]) == 2
+
+        gateway.waiting_requests -= limits.RUSH_OPEN_REQUESTS
+        await asyncio.sleep(2 * limits.ORDER_ROWS_DELAY_S)
+        assert await platform.order_rows.without_text(0, 9) == []
+        assert await read(platform, f"/v1/events/{event}/registrations?q=cy") == found
+        assert await platform_row_differences(platform) == []
+
+
 async def test_summary_and_tasks_read_no_order_and_no_key():
     async with running_platform() as platform:
         event, *_ = await sale(platform)

@@ -16,6 +16,7 @@ import pytest
 from tests.support.outages import advance_hours, in_simulated_time, simulated_platform, stalled_kinds
 from tests.support.platform import running_platform, until
 from veltrix.domain import limits
+from veltrix.foundation.commands.intake import Stage
 from veltrix.foundation.jobs.runner import JOB_CRASHES_MAX, JobKind, JobRunner, JobStatus
 from veltrix.foundation.jobs.stalls import WorkKind
 from veltrix.foundation.jobs.steps import Step
@@ -78,6 +79,7 @@ async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
             platform.service.foundation.ports.entropy,
             platform.service.foundation.signer,
             platform.service.foundation.submitter.gateway,
+            platform.service.foundation.rush,
             platform.service.foundation.stores.retries,
             platform.service.foundation.meters,
         )
@@ -87,6 +89,7 @@ async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
             platform.service.foundation.ports.entropy,
             platform.service.foundation.signer,
             platform.service.foundation.submitter.gateway,
+            platform.service.foundation.rush,
             platform.service.foundation.stores.retries,
             platform.service.foundation.meters,
         )
@@ -178,15 +181,38 @@ async def test_jobs_wait_while_many_requests_are_open():
         jobs = platform.service.jobs
         gateway = platform.service.foundation.submitter.gateway
         throttle = jobs.create_throttle()
-        jobs.open_requests = gateway.waiting_requests = 5
+        jobs.rush.job_requests = gateway.waiting_requests = 5
         await throttle()
         gateway.waiting_requests += limits.RUSH_OPEN_REQUESTS
         waiting = asyncio.create_task(throttle())
         for _ in range(100):
             await asyncio.sleep(0)
         assert not waiting.done()
-        gateway.waiting_requests = jobs.open_requests = 0
+        gateway.waiting_requests = jobs.rush.job_requests = 0
         await waiting
+
+
+async def test_a_crowd_that_waits_for_pages_is_a_rush():
+    async with running_platform(deciding=False) as platform:
+        jobs, intake = platform.service.jobs, platform.service.foundation.submitter.gateway.intake
+        crowd = asyncio.gather(*(intake.wait_to_be_read(Stage.ARRIVAL, "/e/{event}", "") for _ in range(100)))
+        await asyncio.sleep(0)
+        assert jobs.rush.is_rush()
+        await crowd
+        await asyncio.sleep(2 * limits.RUSH_CALM_S)
+        assert not jobs.rush.is_rush()
+
+
+async def test_jobs_do_not_use_the_lulls_between_batches_of_decisions():
+    async with running_platform(deciding=False) as platform:
+        gateway = platform.service.foundation.submitter.gateway
+        waiting = asyncio.create_task(platform.service.jobs.create_throttle()())
+        for requests in [limits.RUSH_OPEN_REQUESTS, 0] * 20:
+            gateway.waiting_requests = requests
+            await asyncio.sleep(limits.RUSH_CALM_S / 2)
+        assert not waiting.done()
+        await asyncio.sleep(limits.RUSH_CALM_S)
+        assert waiting.done()
 
 
 async def test_idempotency_key_returns_the_same_job_and_rejects_other_params():
@@ -351,6 +377,7 @@ async def test_organizers_take_turns_however_many_jobs_one_has_queued():
             ports.entropy,
             base.signer,
             base.submitter.gateway,
+            base.rush,
             base.stores.retries,
             base.meters,
         )

@@ -10,7 +10,7 @@ import asyncio
 import sys
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from typing import Final
 
 from veltrix.domain import limits
@@ -128,8 +128,9 @@ class OrderRows:
         partitions: int,
         clock: Clock,
         encrypt_texts: EncryptTexts | None = None,
+        is_rush: Callable[[], bool] = lambda: False,
     ) -> None:
-        self.writer = OrderRowWriter(store, queries, partitions, clock, encrypt_texts)
+        self.writer = OrderRowWriter(store, queries, partitions, clock, encrypt_texts, is_rush)
         self._store = store
         self._queries = queries
 

@@ -1,7 +1,8 @@
 """Adds the search texts to the order rows that were written without them.
 
 A text needs the vault, and costs about as much as the rest of its row, so rows are often written without it.
-A search computes any missing texts itself, so this background work only makes searches faster.
+A search computes any missing texts itself, so this background work only makes searches faster. It
+therefore does not begin during a rush.
 """
 
 from __future__ import annotations
@@ -32,6 +33,8 @@ async def write_search_texts(
     )
     while True:
         await asyncio.sleep(limits.ORDER_ROWS_DELAY_S)
+        if rows.is_rush():
+            continue
         rows.has_written.clear()
         throttle = create_throttle()
         for partition in sorted(rows.written_partitions):

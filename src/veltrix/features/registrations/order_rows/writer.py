@@ -44,12 +44,15 @@ class OrderRowWriter(FactReader[int]):
         partitions: int,
         clock: Clock,
         encrypt_texts: EncryptTexts | None = None,
+        is_rush: Callable[[], bool] = lambda: False,
     ) -> None:
         delay_s = limits.ORDER_ROWS_DELAY_S
         failure_log = _log.backoff("order_rows_not_stored", delay_s, limits.READER_RETRY_MAX_S)
         super().__init__(queries, clock, partitions, _seq_if_relevant, delay_s, failure_log)
         self._rows = store
         self._encrypt_texts = encrypt_texts
+        self.is_rush = is_rush
+        """During a rush, rows are written without their search texts. `write_search_texts` adds them."""
         self._takeover_s = 0.0  # a request that needs the rows writes them itself, without waiting
         self.written_partitions = set(range(partitions))
         """The partitions in which this process may have left rows without a search text."""
@@ -129,7 +132,8 @@ class OrderRowWriter(FactReader[int]):
         else:
             stored_facts = [cached_event_facts[event] for event in event_ids]
         # Compute search texts only in background work on buffered facts. Requests and rebuilds skip them.
-        with_texts = is_background.get() and self._buffers[partition].page_after(before.seq) is not None
+        is_buffered = self._buffers[partition].page_after(before.seq) is not None
+        with_texts = is_background.get() and is_buffered and not self.is_rush()
         changes = await self._changes(stored_facts, facts, with_texts=with_texts)
         try:
             if is_written := await self._rows.write(partition, before, after, changes):

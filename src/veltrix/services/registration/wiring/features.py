@@ -107,6 +107,7 @@ class JobParts:
             base.ports.entropy,
             base.signer,
             base.submitter.gateway,
+            base.rush,
             base.stores.retries,
             base.meters,
         )

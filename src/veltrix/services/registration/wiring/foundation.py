@@ -73,6 +73,7 @@ from veltrix.foundation.commands.intake import DemandEstimator
 from veltrix.foundation.commands.key_reserve import KeyReserve
 from veltrix.foundation.commands.mail_limit import MailLimit
 from veltrix.foundation.commands.origins import Origins
+from veltrix.foundation.commands.rush import RushDetector
 from veltrix.foundation.commands.service_state import ServiceState
 from veltrix.foundation.commands.settings import LiveSettings, Settings
 from veltrix.foundation.commands.submitter import CommandSubmitter, RandomBytes
@@ -259,8 +260,6 @@ class Foundation:
         self.event_cache = EventCache(ports.queries, ports.vault, consistent_reads=self.reads)
         self.waitlists = WaitlistPositions(ports.queries)
         self.cache_updates = CacheUpdates(self.event_cache, self.waitlists)
-        self.orders = _order_rows(ports)
-        self.people = self._build_people(externals.people)
 
         self.queue_watchers = WatchersByPartition(ports.log.identity.partitions, settings.stream_coalesce_s)
         self.stream_hub = StreamHub(settings.stream_clients_max, settings.stream_heartbeat_s, self.meters)
@@ -272,6 +271,9 @@ class Foundation:
         self._random_bytes = RandomBytes(ports.entropy)
         self.mailer, self.combined_mails = self._build_mailers()
         self.submitter = self._build_submitter(settings)
+        self.rush = RushDetector(self.submitter.gateway, ports.clock)
+        self.orders = _order_rows(ports, self.rush)
+        self.people = self._build_people(externals.people)
 
         self.system_commands = SystemCommands(self.ports.clock, self.submitter.gateway)
         self.key_rotation = KeyRotation(
@@ -406,6 +408,7 @@ def _code_guesses(clock: Clock, settings: Settings) -> RateLimiter:
     return RateLimiter(clock, per_s, burst, settings.trusted_proxies, settings.rate_buckets, "codes ")
 
 
-def _order_rows(ports: Ports) -> OrderRows:
+def _order_rows(ports: Ports, rush: RushDetector) -> OrderRows:
     encrypt = partial(encrypt_texts, ports.vault, ports.entropy)
-    return OrderRows(ports.order_rows, ports.queries, ports.log.identity.partitions, ports.clock, encrypt)
+    partitions = ports.log.identity.partitions
+    return OrderRows(ports.order_rows, ports.queries, partitions, ports.clock, encrypt, rush.is_rush)
