@@ -189,7 +189,11 @@ class Double:
         response = self.answer(_parse(method, url, headers, body))
         if response is None:
             raise OutcomeUnknown("the provider did not answer")
-        return response[0], json.dumps(response[1]).encode()
+        return response[0], self.headers_for(response[0]), json.dumps(response[1]).encode()
+
+    def headers_for(self, status):
+        """Return the provider's own headers of a response."""
+        return {}
 
     def new_id(self, prefix):
         """Return a unique id with this prefix."""

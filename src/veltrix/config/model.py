@@ -630,7 +630,7 @@ class Payments:
     mollie_rate: int = setting(
         Integer(limits.PROVIDER_RATE_MIN, limits.PROVIDER_RATE_MAX),
         limits.MOLLIE_RATE,
-        "Requests per second that Mollie accepts from one live account. A buyer needs two.",
+        "Requests per second for one live account, until Mollie reports its limit. A buyer needs two.",
     )
     invoice_years: int = setting(
         Integer(1, limits.INVOICE_YEARS_MAX),

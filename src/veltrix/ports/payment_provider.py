@@ -36,6 +36,10 @@ class RateLimit:
 class TooManyRequests(Unavailable):
     """The account's rate limit was exceeded. The request had no effect."""
 
+    def __init__(self, message: str, retry_after_s: float = 0.0) -> None:
+        super().__init__(message)
+        self.retry_after_s = retry_after_s
+
 
 class RefundPostponed(Unavailable):
     """The provider will not accept this refund before `until_ms`. The request had no effect."""

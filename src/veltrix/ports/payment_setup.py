@@ -10,7 +10,7 @@ from typing import Final, Protocol, Self
 
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
-from veltrix.ports.payment_provider import ProviderAccount
+from veltrix.ports.payment_provider import ProviderAccount, RateLimit
 
 ONLY_CURRENCY: Final = {
     "bancontact": "EUR",
@@ -82,6 +82,10 @@ class PaymentSetup(Protocol):
         """
         ...
 
+    def reported_rate_limit(self, account: ProviderAccount) -> RateLimit | None:
+        """Return the limit that the provider's latest responses have named for the account, if any."""
+        ...
+
     def intercepted(self, interceptor: Interceptor) -> Self:
         """Return the same provider and connections, with all requests passing through the interceptor."""
         ...
@@ -97,6 +101,9 @@ class WithoutSetup:
 
     async def register_webhook(self, account: ProviderAccount, url: str) -> str:
         return ""
+
+    def reported_rate_limit(self, account: ProviderAccount) -> RateLimit | None:
+        return None
 
     def intercepted(self, interceptor: Interceptor) -> Self:
         return self

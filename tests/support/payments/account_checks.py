@@ -31,7 +31,7 @@ async def replay(report):
     """Run the check against the responses in a downloaded report, and return the state of each step."""
     responses = defaultdict(deque)
     for exchange in report["transcript"]:
-        responses[exchange["request"]].append((exchange["status"], exchange["response"].encode()))
+        responses[exchange["request"]].append((exchange["status"], {}, exchange["response"].encode()))
 
     async def send(method, url, _headers, _body):
         queue = responses[f"{method} {url.partition('?')[0]}"]

@@ -73,13 +73,17 @@ async def test_stripe_mock_accepts_account_check_and_pagination_requests(stripe_
     paid["payment_intent"] = {"id": "pi_1", "latest_charge": {"disputed": True}}
 
     async def send_and_patch(method, url, *arguments):
-        status, body = await send(method, url, *arguments)
+        status, headers, body = await send(method, url, *arguments)
         response = json.loads(body)
         if status != 200:
             refusals.add((url.removeprefix(stripe_mock_url), response["error"]["message"]))
-        return status, json.dumps(
-            response | paid if response.get("object") == "checkout.session" else response
-        ).encode()
+        return (
+            status,
+            headers,
+            json.dumps(
+                response | paid if response.get("object") == "checkout.session" else response
+            ).encode(),
+        )
 
     provider._http._transport.send = send_and_patch
     await CheckRun(provider, stored, check, check.started_ms).start()

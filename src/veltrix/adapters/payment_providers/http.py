@@ -3,19 +3,28 @@
 from __future__ import annotations
 
 import re
+import time
+from collections.abc import Callable, Mapping
 from copy import copy
-from functools import partial
 from http import HTTPStatus
 from typing import Any, Final, Protocol, Self, TypeVar
 from urllib.parse import unquote, urlencode
 
 import msgspec
 
+from veltrix.adapters.outbound.retry_after import retry_after_s
 from veltrix.adapters.outbound.route import Route
 from veltrix.adapters.payment_providers.transport import Transport
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
-from veltrix.ports.payment_provider import CheckoutRequest, NotPermitted, RefundOrder, TooManyRequests
+from veltrix.ports.payment_provider import (
+    CheckoutRequest,
+    NotPermitted,
+    ProviderAccount,
+    RateLimit,
+    RefundOrder,
+    TooManyRequests,
+)
 from veltrix.ports.payment_setup import Interceptor
 
 _CONFLICT_STATUSES: Final = frozenset({409, 425})
@@ -89,10 +98,12 @@ class ProviderHttp:
         query: dict[str, Any] | None = None,
         form: dict[str, str] | None = None,
         json: dict[str, Any] | None = None,
+        on_headers: Callable[[Mapping[str, str]], None] = lambda _: None,
     ) -> T:
         """Send a request and decode the response as `type_`.
 
-        `key` is the idempotency key. Raises a `PortError` on failure.
+        `key` is the idempotency key. `on_headers` gets the response's headers, also of a refusal. Raises a
+        `PortError` on failure.
         """
         if not _SAFE_PATH.fullmatch(path):
             raise Rejected(f"{self._name} has no ids of this form")
@@ -103,15 +114,24 @@ class ProviderHttp:
             headers["content-type"], body = "application/x-www-form-urlencoded", urlencode(form).encode()
         elif json is not None:
             headers["content-type"], body = "application/json", msgspec.json.encode(json)
-        send = partial(self._transport.send, method, url, self._headers | headers, body)
+        response_headers: Mapping[str, str] = {}
+
+        async def send() -> tuple[int, bytes]:
+            nonlocal response_headers
+            status, response_headers, content = await self._transport.send(
+                method, url, self._headers | headers, body
+            )
+            return status, content
+
         try:
             status, response_body = await self.interceptor(f"{method} {path}", send)
         except (Unavailable, OutcomeUnknown):
             self._count("failed")
             raise
+        on_headers(response_headers)
         outcome = "failed"
         try:
-            content = self._decode_response(status, response_body, type_, secret)
+            content = self._decode_response(status, response_headers, response_body, type_, secret)
             outcome = "ok"
         except Rejected:
             outcome = "refused"
@@ -131,9 +151,12 @@ class ProviderHttp:
         if self._metrics is not None:
             self._metrics.provider_request(self._name.lower(), outcome)
 
-    def _decode_response(self, status: int, response_body: bytes, type_: type[T], secret: str) -> T:
+    def _decode_response(
+        self, status: int, headers: Mapping[str, str], response_body: bytes, type_: type[T], secret: str
+    ) -> T:
         if status == HTTPStatus.TOO_MANY_REQUESTS:
-            raise TooManyRequests(f"{self._name} takes no more requests for now")
+            wait_s = retry_after_s(headers.get("retry-after"), time.time()) or 0.0
+            raise TooManyRequests(f"{self._name} takes no more requests for now", wait_s)
         if status in _CONFLICT_STATUSES:
             raise Conflict(f"{self._name} is busy ({status})")
         if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
@@ -151,6 +174,9 @@ class HttpProvider:
     """The base class of the provider adapters."""
 
     _http: ProviderHttp
+
+    def reported_rate_limit(self, account: ProviderAccount) -> RateLimit | None:
+        return None
 
     def intercepted(self, interceptor: Interceptor) -> Self:
         """Return a copy of this adapter whose requests pass through `interceptor`."""

@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from decimal import Decimal
+from functools import partial
 from ipaddress import ip_address
 from typing import Any, Final
 from urllib.parse import parse_qs, urlsplit
@@ -31,6 +32,7 @@ from veltrix.adapters.payment_providers.http import (
     refund_key,
 )
 from veltrix.adapters.payment_providers.methods import open_with_methods
+from veltrix.adapters.payment_providers.mollie_rates import MollieRates
 from veltrix.domain.languages import best_tag
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.ports.errors import Rejected
@@ -46,6 +48,7 @@ from veltrix.ports.payment_provider import (
     ProviderPayment,
     ProviderPaymentState,
     ProviderRefund,
+    RateLimit,
     RefundOrder,
     RefundPostponed,
     RefundState,
@@ -269,6 +272,10 @@ class Mollie(HttpProvider):
         self, url: str = _URL, metrics: ProviderMetrics | None = None, route: Route = DIRECT
     ) -> None:
         self._http = ProviderHttp("Mollie", url, {}, metrics, route)
+        self._rates = MollieRates()
+
+    def reported_rate_limit(self, account: ProviderAccount) -> RateLimit | None:
+        return self._rates.limit(account.secret)
 
     async def open(self, account: ProviderAccount, opening: CheckoutRequest) -> ProviderPayment:
         """Create a payment.
@@ -291,8 +298,9 @@ class Mollie(HttpProvider):
 
         async def create(methods: Sequence[str], key: str) -> _Payment:
             fields = body | {"method": list(methods)} if methods else body
+            note_rate = partial(self._rates.note, account.secret, "POST")
             return await self._http.request(
-                "POST", "/v2/payments", account.secret, _Payment, key=key, json=fields
+                "POST", "/v2/payments", account.secret, _Payment, key=key, json=fields, on_headers=note_rate
             )
 
         try:
@@ -306,8 +314,9 @@ class Mollie(HttpProvider):
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
         """Fetch the payment's current state."""
+        path, note_rate = f"/v2/payments/{payment}", partial(self._rates.note, account.secret, "GET")
         return _to_payment(
-            await self._http.request("GET", f"/v2/payments/{payment}", account.secret, _Payment)
+            await self._http.request("GET", path, account.secret, _Payment, on_headers=note_rate)
         )
 
     async def close(self, account: ProviderAccount, payment: str) -> ProviderPayment:

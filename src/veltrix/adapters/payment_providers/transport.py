@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from veltrix.adapters.outbound.client import HttpClient, NoResponse, NotSent
@@ -25,8 +26,10 @@ class Transport:
             body_max_bytes=_PROVIDER_RESPONSE_MAX_BYTES,
         )
 
-    async def send(self, method: str, url: str, headers: dict[str, str], body: bytes) -> tuple[int, bytes]:
-        """Return the response's status and body. Raises `Unavailable` if not sent, or `OutcomeUnknown`."""
+    async def send(
+        self, method: str, url: str, headers: dict[str, str], body: bytes
+    ) -> tuple[int, Mapping[str, str], bytes]:
+        """Return the status, headers and body. Raises `Unavailable` if not sent, or `OutcomeUnknown`."""
         headers = headers | {"user-agent": "Veltrix", "accept": "*/*", "accept-encoding": "identity"}
         try:
             response = await self._client.request(method, url, headers, body)
@@ -34,7 +37,7 @@ class Transport:
             raise Unavailable(f"{self._name} cannot be reached: {error}") from error
         except NoResponse as error:
             raise OutcomeUnknown(f"{self._name} gave {error}") from error
-        return response.status, response.body
+        return response.status, response.headers, response.body
 
     async def close(self) -> None:
         await self._client.close()

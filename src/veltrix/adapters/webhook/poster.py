@@ -11,8 +11,9 @@ from typing import Final
 from veltrix.adapters.outbound.addresses import AddressPolicy
 from veltrix.adapters.outbound.client import HttpClient, NoResponse, NotSent
 from veltrix.adapters.outbound.guard import HostResolver
+from veltrix.adapters.outbound.retry_after import retry_after_s
 from veltrix.adapters.outbound.route import DIRECT, Route
-from veltrix.adapters.webhook.responses import classify_status, excerpt, retry_after_s
+from veltrix.adapters.webhook.responses import classify_status, excerpt
 from veltrix.adapters.webhook.signing import BadSecret, signatures
 from veltrix.domain import limits
 from veltrix.ports.notification.channel import Attempt, SendOutcome, WebhookPost

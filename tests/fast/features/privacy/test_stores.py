@@ -51,7 +51,7 @@ REASON_ORGANIZER_DATA = "is about organizers, their members, or what they offer"
 REASON_IN_LEDGER = "is encrypted with the keys that an erasure destroys, and exported from the ledger"
 EXEMPT_STORES_BY_REASON = {
     REASON_ONLY_IDS: """
-        provider_row provider_statement account_check payment_account_ids
+        provider_row provider_senders provider_statement account_check payment_account_ids
         another_date answers-deleted booking card_visit closed_month door_conflict event_settlement
         vat_correction vat_repair postponement_repair repaired_vat wrong_invoice
         series_archive

@@ -90,6 +90,7 @@ OTHER_PLACES_BY_REASON = {
         consent_check unseen_consents name_expiry expiry_entries expiry_erasure series_archive
         returned-account series series-owner series-slug series_repair settled_payment stall statement_time
         task_review task_snapshots turn unaccounted_payment upload vat_correction vat_repair waiting_refund
+        provider_senders
         withheld-receipt wrong_invoice coordinator.terms documents.documents journal.journal_balances
         journal.journal_cursors journal.journal_rows journal.journal_states journal.journal_totals
         journal.order_cursors journal.order_events journal.order_invoices journal.order_movements

@@ -47,6 +47,7 @@ from veltrix.features.payments.online.records import PaymentRecord, RefundReason
 from veltrix.features.payments.online.refund_takeover import RefundTakeover
 from veltrix.features.payments.online.refunds import OnlineRefundProcessor
 from veltrix.features.payments.online.requested_polls import RequestedPolls
+from veltrix.features.payments.online.senders import ProviderSenders
 from veltrix.features.payments.online.shares import PaymentShare, payment_share_of
 from veltrix.features.payments.online.step_inputs import NO_INPUTS, StepInputs, read_inputs
 from veltrix.features.payments.online.test_mode_cleanup import TestModeCleanup
@@ -136,6 +137,7 @@ class OnlinePayments:
         self.problems = PaymentProblemIndex(
             ports, links.signer, records, failures, self.refunds, purchases.submit
         )
+        self._senders = ProviderSenders(ports, links.signer)
         self._throttles: dict[str, ProviderThrottle] = {}
         buyers_per_s = max(rate.buyers_per_s for rate in (RateLimit(), *rates.values()))
         self.work = DueWork(
@@ -362,7 +364,8 @@ class OnlinePayments:
         if account is None:
             return await self._store(record, record.value, now_ms + limits.DAY_MS)
         live_rate = None if account.test else self._rates.get(account.provider)
-        self._throttle(organizer).limit = live_rate or RateLimit()
+        reported_rate = self.accounts.providers[account.provider].reported_rate_limit(account.credentials)
+        self._throttle(organizer).limit = reported_rate or live_rate or RateLimit()
         account = account.resolve(record.value.account_id)
         try:
             return await self._run_stage(record, account, inputs)
@@ -371,8 +374,8 @@ class OnlinePayments:
             payment.attempt += 1  # the request may have reached the provider
             await self._store(record, payment, self._ports.clock.now_ms() + _RETRY_DELAY_MS)
             raise
-        except TooManyRequests:  # the limit applies to all processes together
-            self._throttle(organizer).slow_down()
+        except TooManyRequests as refusal:
+            self._throttle(organizer).slow_down(refusal.retry_after_s)
             is_waiting = record.value.stage is Stage.WAITING  # a waiting payer keeps their queue position
             due_ms = (record.document.created_ms if is_waiting else now_ms) + _RETRY_DELAY_MS
             if record.value.has_unread_webhook:
@@ -779,7 +782,9 @@ class OnlinePayments:
 
     def _throttle(self, organizer: str) -> ProviderThrottle:
         if organizer not in self._throttles:
-            self._throttles[organizer] = ProviderThrottle(self._ports.clock)
+            self._throttles[organizer] = ProviderThrottle(
+                self._ports.clock, partial(self._senders.join, organizer)
+            )
         throttle = self._throttles[organizer]
         # A new payment becomes due `_RETRY_DELAY_MS` after it joins the queue.
         throttle.forget_until(self.work.caught_up_ms - _RETRY_DELAY_MS)

@@ -4,32 +4,39 @@ When 1,000 buyers press "Pay" at once, their checkouts (the provider's payment p
 immediately. Each request waits in `acquire`. The queue of payments here only serves to estimate the waits;
 background workers create the checkouts.
 
-All processes share an account's limit without knowing their number. Each cuts its rate to 75% when the
-provider reports too many requests, and regains 1% of the limit per second (AIMD). This converges to equal
-shares.
+The processes that send many requests divide an account's limit equally; `senders.py` counts them. Other
+programs may use the account too. A process therefore cuts its rate to 75% when the provider reports too many
+requests, and regains 1% of its share per second (AIMD).
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
 from enum import Enum, auto
 from itertools import count, pairwise, takewhile
-from math import ceil
+from math import ceil, floor
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
+from veltrix.ports.errors import PortError
 from veltrix.ports.payment_provider import RateLimit
 from veltrix.ports.system import Clock
 
-_SHARE_MIN: Final = 0.05
-"""The smallest fraction of the account's rate limit that a process uses."""
-_SHARE_GROWTH_PER_S: Final = 0.01
+SENDER_LEASE_S: Final = 3.0
+"""How long a process counts as a sender, and how long a count of senders is valid."""
+# A process joins the senders once an endpoint has had this many requests in this time. A few buyers thus cost
+# no access to the database.
+_BUSY_REQUESTS, _BUSY_SPAN_S = 3, 2.0
+_PACE_MIN: Final = 0.05
+"""The smallest fraction of its share that a process uses."""
+_PACE_GROWTH_PER_S: Final = 0.01
 _SLOWDOWN: Final = 0.75
 _BURSTS_PER_S: Final = 5
 """The number of bursts into which each second's requests are divided."""
+_BURST_S: Final = 1 / _BURSTS_PER_S
 _RETRIES_PER_WAIT: Final = 2
 """How often a client polls during its estimated wait."""
 _RETRY_MIN_S: Final = 2
@@ -60,12 +67,17 @@ class _Window:
         self._sent_s = deque[float](maxlen=limits.PROVIDER_RATE_MAX)
         self.lock = asyncio.Lock()
 
+    @property
+    def is_busy(self) -> bool:
+        since_s = self._clock.monotonic_s() - _BUSY_SPAN_S
+        return len(self._sent_s) >= _BUSY_REQUESTS and self._sent_s[-_BUSY_REQUESTS] > since_s
+
     async def take(self, limit: float) -> None:
         """Wait until another request may be sent. The caller holds `lock`.
 
         A `limit` of 25 per second allows 25 requests in a little over a second, and 5 in any fifth of that.
         """
-        per_period = ceil(limit)
+        per_period = max(1, floor(limit))  # rounded up, the shares would exceed the account's limit
         # Allow `per_period` requests per period, using only the fraction `PROVIDER_RATE_USED` of the limit.
         period_s = per_period / limit / limits.PROVIDER_RATE_USED
         for requests, span_s in (
@@ -87,12 +99,19 @@ class _QueueEntry(NamedTuple):
 
 
 class ProviderThrottle:
-    """Rate-limits the requests of one account, and tracks the queue of payments that wait for a checkout."""
+    """Rate-limits the requests of one account, and tracks the queue of payments that wait for a checkout.
 
-    def __init__(self, clock: Clock) -> None:
+    `join_senders` returns how many processes are using the account's limit, including this one.
+    """
+
+    def __init__(self, clock: Clock, join_senders: Callable[[], Awaitable[int]]) -> None:
         self.limit = RateLimit()
         self._clock = clock
-        self._share_after_slowdown = 1.0
+        self._join_senders = join_senders
+        self._senders = 1
+        self._senders_counted_s = float("-inf")
+        self._paused_until_s = float("-inf")
+        self._pace_after_slowdown = 1.0
         self._last_slowdown_s = 0.0
         self._total_window = _Window(clock)
         self._endpoints = {endpoint: _Window(clock) for endpoint in Endpoint}
@@ -157,7 +176,7 @@ class ProviderThrottle:
             times_s = (*self._dequeue_times_s, self._clock.monotonic_s())
             pauses_s = [later - earlier for earlier, later in pairwise(times_s)]
             per_payment_s = max(per_payment_s, (sum(pauses_s) - max(pauses_s)) / (len(pauses_s) - 1))
-        return self._waiting_requests / self.requests_per_s + payments_ahead * per_payment_s
+        return self._pause_s + self._waiting_requests / self.requests_per_s + payments_ahead * per_payment_s
 
     @property
     def requests_per_s(self) -> float:
@@ -167,14 +186,31 @@ class ProviderThrottle:
     @property
     def _share(self) -> float:
         """The fraction of the account's rate limits that this process currently uses."""
-        growth = (self._clock.monotonic_s() - self._last_slowdown_s) * _SHARE_GROWTH_PER_S
-        return min(self._share_after_slowdown + growth, 1.0)
+        return self._pace / (self._senders if self._is_count_valid else 1)
 
-    def slow_down(self) -> None:
-        """Lower the rate after the provider reported too many requests, at most once per second."""
+    @property
+    def _is_count_valid(self) -> bool:
+        return self._clock.monotonic_s() < self._senders_counted_s + SENDER_LEASE_S
+
+    @property
+    def _pace(self) -> float:
+        """The fraction of its equal share that this process uses. It is below 1 after a slowdown."""
+        growth = (self._clock.monotonic_s() - self._last_slowdown_s) * _PACE_GROWTH_PER_S
+        return min(self._pace_after_slowdown + growth, 1.0)
+
+    @property
+    def _pause_s(self) -> float:
+        return max(0.0, self._paused_until_s - self._clock.monotonic_s())
+
+    def slow_down(self, retry_after_s: float = 0.0) -> None:
+        """Lower the rate after the provider reported too many requests, at most once per second.
+
+        Also pause for `retry_after_s`, but not so long that the leases of waiting payments end.
+        """
         now_s = self._clock.monotonic_s()
+        self._paused_until_s = max(self._paused_until_s, now_s + min(retry_after_s, limits.PROVIDER_RETRY_S))
         if now_s >= self._last_slowdown_s + 1:
-            self._share_after_slowdown = max(self._share * _SLOWDOWN, _SHARE_MIN)
+            self._pace_after_slowdown = max(self._pace * _SLOWDOWN, _PACE_MIN)
             self._last_slowdown_s = now_s
 
     async def acquire(self, endpoint: Endpoint) -> None:
@@ -187,7 +223,9 @@ class ProviderThrottle:
         self._waiting_requests += 1
         try:
             async with window.lock:
-                await window.take(self.limit.endpoint * self._share)
+                if window.is_busy:
+                    await self._count_senders()
+                await self._take(window, self.limit.endpoint)
                 if endpoint is not Endpoint.STATUS:
                     await self._take_total()
             if endpoint is Endpoint.STATUS:
@@ -197,7 +235,24 @@ class ProviderThrottle:
 
     async def _take_total(self) -> None:
         async with self._total_window.lock:
-            await self._total_window.take(self.limit.total * self._share)
+            await self._take(self._total_window, self.limit.total)
+
+    async def _take(self, window: _Window, limit: int) -> None:
+        if self._pause_s:
+            await asyncio.sleep(self._pause_s)
+        await window.take(limit * self._share)
+
+    async def _count_senders(self) -> None:
+        """Count once for each burst. The last count stays while the database fails."""
+        now_s, is_new_sender = self._clock.monotonic_s(), not self._is_count_valid
+        if now_s < self._senders_counted_s + _BURST_S:
+            return
+        self._senders_counted_s = now_s
+        with suppress(PortError):
+            self._senders = await self._join_senders()
+            if is_new_sender:  # a rush reaches all processes at once, and the first to join sees no other
+                await asyncio.sleep(_BURST_S)
+                self._senders = await self._join_senders()
 
 
 def retry_after_s(wait_s: float) -> int:

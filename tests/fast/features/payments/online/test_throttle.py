@@ -1,9 +1,11 @@
-"""`ProviderThrottle` shares a payment provider's rate limit among processes that do not coordinate, and
-estimates how long queued buyers wait.
+"""`ProviderThrottle` shares a payment provider's rate limit among processes, and estimates how long queued
+buyers wait.
 """
 
 import asyncio
 from collections import Counter, defaultdict, deque
+from functools import partial
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -19,8 +21,11 @@ from tests.support.payments.shop import (
     send_payment_webhook,
     start_online_payment,
 )
-from veltrix.features.payments.online.throttle import Endpoint, ProviderThrottle
+from veltrix.domain import limits
+from veltrix.features.payments.online.senders import ProviderSenders
+from veltrix.features.payments.online.throttle import SENDER_LEASE_S, Endpoint, ProviderThrottle
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
+from veltrix.ports.errors import Unavailable
 from veltrix.ports.payment_provider import RateLimit
 
 pytestmark = pytest.mark.extended
@@ -28,8 +33,18 @@ pytestmark = pytest.mark.extended
 DURATION_S = 120
 
 
-async def saturate(limit, endpoints, processes=1):
-    """Send as fast as the throttles allow to a provider that enforces `limit`.
+async def alone():
+    return 1
+
+
+def senders_of(platform):
+    """Return the `join_senders` of a further process."""
+    foundation = platform.service.foundation
+    return partial(ProviderSenders(foundation.ports, foundation.signer).join, "acme")
+
+
+async def saturate(limit, endpoints, joins=(alone,), duration_s=DURATION_S):
+    """Send as fast as the throttles allow to a provider that enforces `limit`, with a process for each join.
 
     Return the accepted requests by process and endpoint, and the number of refusals.
     """
@@ -52,11 +67,13 @@ async def saturate(limit, endpoints, processes=1):
                 for key in ("total", endpoint):
                     recent[key].append(clock.monotonic_s())
 
-    throttles = [ProviderThrottle(clock) for _ in range(processes)]
-    end_s = clock.monotonic_s() + DURATION_S
+    throttles = [ProviderThrottle(clock, join) for join in joins]
+    end_s = clock.monotonic_s() + duration_s
     for throttle in throttles:
         throttle.limit = limit
-    await asyncio.gather(*(send(process, endpoint) for process in range(processes) for endpoint in endpoints))
+    await asyncio.gather(
+        *(send(process, endpoint) for process in range(len(joins)) for endpoint in endpoints)
+    )
     return accepted, len(refused)
 
 
@@ -87,16 +104,64 @@ async def test_confirmations_come_first_and_nothing_starves():
 
 @pytest.mark.parametrize("processes", [2, 4])
 @in_simulated_time
-async def test_processes_converge_to_fair_shares_with_few_refusals(processes):
-    accepted, refused = await saturate(RateLimit(), [Endpoint.CHECKOUT], processes)
+async def test_programs_that_do_not_know_each_other_converge_to_fair_shares(processes):
+    accepted, refused = await saturate(RateLimit(), [Endpoint.CHECKOUT], [alone] * processes)
     assert accepted.total() > 0.85 * RateLimit().total * DURATION_S
     assert refused < 0.1 * accepted.total()
     assert min(accepted.values()) > 0.5 * max(accepted.values())
 
 
+@pytest.mark.parametrize("processes", [2, 3, 4, 8])
+@in_simulated_time
+async def test_processes_divide_the_limit_from_the_start_of_each_rush(processes):
+    async with simulated_platform() as platform:
+        joins = [senders_of(platform) for _ in range(processes)]
+        for _ in range(2):
+            accepted, refused = await saturate(RateLimit(), [Endpoint.CHECKOUT], joins, duration_s=20)
+            assert refused <= 2
+            assert accepted.total() > 0.9 * RateLimit().total * 20
+            assert min(accepted.values()) > 0.8 * max(accepted.values())
+            await asyncio.sleep(120)
+
+
+@in_simulated_time
+async def test_a_process_gets_the_shares_of_those_that_have_stopped():
+    async with simulated_platform() as platform:
+        joins = [senders_of(platform) for _ in range(4)]
+        await saturate(RateLimit(), [Endpoint.CHECKOUT], joins, duration_s=5)
+        await asyncio.sleep(SENDER_LEASE_S)
+        accepted, _ = await saturate(RateLimit(), [Endpoint.CHECKOUT], joins[:1], duration_s=20)
+    assert accepted.total() > 0.9 * RateLimit().total * 20
+
+
+@in_simulated_time
+async def test_single_buyers_cost_no_count_and_a_failed_count_stops_nobody():
+    join = AsyncMock(side_effect=Unavailable("the database is down"))
+    throttle = ProviderThrottle(VirtualClock(asyncio.get_running_loop()), join)
+    for _ in range(20):
+        await throttle.acquire(Endpoint.CHECKOUT)
+        await asyncio.sleep(1)
+    assert join.await_count == 0
+    accepted, _ = await saturate(RateLimit(), [Endpoint.CHECKOUT], [join], duration_s=10)
+    assert accepted.total() > 0.9 * RateLimit().total * 10
+    assert 0 < join.await_count <= 5 * 10 + 1
+
+
+@pytest.mark.parametrize(("retry_after_s", "pause_s"), [(4, 4), (86_400, limits.PROVIDER_RETRY_S)])
+@in_simulated_time
+async def test_all_requests_pause_for_as_long_as_the_provider_asks(retry_after_s, pause_s):
+    clock = VirtualClock(asyncio.get_running_loop())
+    throttle, began_s = ProviderThrottle(clock, alone), clock.monotonic_s()
+    throttle.slow_down(retry_after_s)
+    assert throttle.wait_s == pytest.approx(pause_s)
+    for waiting in asyncio.as_completed(map(throttle.acquire, Endpoint)):
+        await waiting
+        assert clock.monotonic_s() - began_s == pytest.approx(pause_s, abs=0.1)
+
+
 def test_simultaneous_refusals_slow_down_once_and_recover_within_a_minute():
     clock = ManualClock()
-    throttle = ProviderThrottle(clock)
+    throttle = ProviderThrottle(clock, alone)
     full = throttle.requests_per_s
     throttle.slow_down()
     slowed = throttle.requests_per_s
@@ -136,7 +201,7 @@ def test_wait_estimate_follows_queue_position_and_observed_rate():
     `pay_59`.
     """
     clock = ManualClock()
-    throttle = ProviderThrottle(clock)
+    throttle = ProviderThrottle(clock, alone)
     per_buyer_s = 1 / RateLimit().buyers_per_s
     estimates_s = [throttle.enqueue(f"pay_{number}") for number in range(100)]
     assert estimates_s == pytest.approx([number * per_buyer_s for number in range(100)])
@@ -152,7 +217,7 @@ def test_wait_estimate_follows_queue_position_and_observed_rate():
 
 def test_an_outage_does_not_count_as_the_slowness_of_the_provider():
     clock = ManualClock()
-    throttle = ProviderThrottle(clock)
+    throttle = ProviderThrottle(clock, alone)
     for number in range(40):
         throttle.enqueue(f"pay_{number}")
     clock.ms += 22_000
