@@ -43,7 +43,8 @@ async def provider(tmp_path):
                     return
 
     async def post(path):
-        return await client.send("POST", url + path, {}, b"{}")
+        status, _, body = await client.send("POST", url + path, {}, b"{}")
+        return status, body
 
     with closing(await asyncio.start_server(serve, "127.0.0.1", 0, ssl=tls)) as server:
         client = transport.Transport("Stripe")
@@ -136,5 +137,6 @@ async def test_a_slow_provider_has_20_seconds_for_each_step(pauses_s, monkeypatc
     with closing(await asyncio.start_server(serve, "127.0.0.1", 0)) as server:
         client = transport.Transport("Stripe")
         url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
-        assert await client.send("GET", url, {}, b"") == (200, b"{}")
+        status, headers, body = await client.send("GET", url, {}, b"")
+        assert (status, headers["content-length"], body) == (200, "2", b"{}")
         await client.close()
