@@ -25,8 +25,8 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.payment_provider import RateLimit
 from veltrix.services.registration.service import RegistrationService
 
-_RATE_LIMIT = RateLimit(total=100, endpoint=25)
-_SETTINGS = Settings(key_block=300, keys_reserved_low=300, provider_rates={"stripe": _RATE_LIMIT})
+RATE_LIMIT = RateLimit(total=100, endpoint=25)
+_SETTINGS = Settings(key_block=300, keys_reserved_low=300, provider_rates={"stripe": RATE_LIMIT})
 _BUYERS_PER_S = 1.5
 """The rate of payers in `veltrix cluster rehearse --rate 24`."""
 _SHARE_IN_LONG_OUTAGE = 0.05

@@ -783,7 +783,7 @@ class OnlinePayments:
     def _throttle(self, organizer: str) -> ProviderThrottle:
         if organizer not in self._throttles:
             self._throttles[organizer] = ProviderThrottle(
-                self._ports.clock, partial(self._senders.join, organizer)
+                self._ports.clock, partial(self._senders.claim_share, organizer)
             )
         throttle = self._throttles[organizer]
         # A new payment becomes due `_RETRY_DELAY_MS` after it joins the queue.

@@ -4,7 +4,7 @@ When 1,000 buyers press "Pay" at once, their checkouts (the provider's payment p
 immediately. Each request waits in `acquire`. The queue of payments here only serves to estimate the waits;
 background workers create the checkouts.
 
-The processes that send many requests divide an account's limit equally; `senders.py` counts them. Other
+The processes that send many requests divide an account's limit, as `senders.py` describes. Other
 programs may use the account too. A process therefore cuts its rate to 75% when the provider reports too many
 requests, and regains 1% of its share per second (AIMD).
 """
@@ -26,7 +26,7 @@ from veltrix.ports.payment_provider import RateLimit
 from veltrix.ports.system import Clock
 
 SENDER_LEASE_S: Final = 3.0
-"""How long a process counts as a sender, and how long a count of senders is valid."""
+"""How long a process counts as a sender, and how long its share is valid."""
 # A process joins the senders once an endpoint has had this many requests in this time. A few buyers thus cost
 # no access to the database.
 _BUSY_REQUESTS, _BUSY_SPAN_S = 3, 2.0
@@ -101,15 +101,15 @@ class _QueueEntry(NamedTuple):
 class ProviderThrottle:
     """Rate-limits the requests of one account, and tracks the queue of payments that wait for a checkout.
 
-    `join_senders` returns how many processes are using the account's limit, including this one.
+    `claim_share` gets the number of waiting requests, and returns this process's fraction of the limit.
     """
 
-    def __init__(self, clock: Clock, join_senders: Callable[[], Awaitable[int]]) -> None:
+    def __init__(self, clock: Clock, claim_share: Callable[[int], Awaitable[float]]) -> None:
         self.limit = RateLimit()
         self._clock = clock
-        self._join_senders = join_senders
-        self._senders = 1
-        self._senders_counted_s = float("-inf")
+        self._claim_share = claim_share
+        self._claimed_share = 1.0
+        self._claimed_s = float("-inf")
         self._paused_until_s = float("-inf")
         self._pace_after_slowdown = 1.0
         self._last_slowdown_s = 0.0
@@ -130,8 +130,11 @@ class ProviderThrottle:
 
     @property
     def is_crowded(self) -> bool:
-        """Whether buyers' own requests are already opening a second's worth of checkouts."""
-        return self._direct_checkouts >= self.requests_per_s
+        """Whether buyers' own requests are already opening a second's worth of the account's checkouts.
+
+        The process's share does not count, because it grows with these requests.
+        """
+        return self._direct_checkouts >= self._account_requests_per_s * self._pace
 
     @contextmanager
     def direct_checkout(self) -> Iterator[None]:
@@ -181,20 +184,24 @@ class ProviderThrottle:
     @property
     def requests_per_s(self) -> float:
         """How many requests this process may now send to one endpoint each second."""
-        return min(self.limit.total, self.limit.endpoint) * limits.PROVIDER_RATE_USED * self._share
+        return self._account_requests_per_s * self._share
+
+    @property
+    def _account_requests_per_s(self) -> float:
+        return min(self.limit.total, self.limit.endpoint) * limits.PROVIDER_RATE_USED
 
     @property
     def _share(self) -> float:
         """The fraction of the account's rate limits that this process currently uses."""
-        return self._pace / (self._senders if self._is_count_valid else 1)
+        return self._pace * (self._claimed_share if self._is_claim_valid else 1)
 
     @property
-    def _is_count_valid(self) -> bool:
-        return self._clock.monotonic_s() < self._senders_counted_s + SENDER_LEASE_S
+    def _is_claim_valid(self) -> bool:
+        return self._clock.monotonic_s() < self._claimed_s + SENDER_LEASE_S
 
     @property
     def _pace(self) -> float:
-        """The fraction of its equal share that this process uses. It is below 1 after a slowdown."""
+        """The fraction of its claimed share that this process uses. It is below 1 after a slowdown."""
         growth = (self._clock.monotonic_s() - self._last_slowdown_s) * _PACE_GROWTH_PER_S
         return min(self._pace_after_slowdown + growth, 1.0)
 
@@ -224,7 +231,7 @@ class ProviderThrottle:
         try:
             async with window.lock:
                 if window.is_busy:
-                    await self._count_senders()
+                    await self._renew_claim()
                 await self._take(window, self.limit.endpoint)
                 if endpoint is not Endpoint.STATUS:
                     await self._take_total()
@@ -242,17 +249,17 @@ class ProviderThrottle:
             await asyncio.sleep(self._pause_s)
         await window.take(limit * self._share)
 
-    async def _count_senders(self) -> None:
-        """Count once for each burst. The last count stays while the database fails."""
-        now_s, is_new_sender = self._clock.monotonic_s(), not self._is_count_valid
-        if now_s < self._senders_counted_s + _BURST_S:
+    async def _renew_claim(self) -> None:
+        """Claim a share once for each burst. The last share stays while the database fails."""
+        now_s, is_new_sender = self._clock.monotonic_s(), not self._is_claim_valid
+        if now_s < self._claimed_s + _BURST_S:
             return
-        self._senders_counted_s = now_s
+        self._claimed_s = now_s
         with suppress(PortError):
-            self._senders = await self._join_senders()
+            self._claimed_share = await self._claim_share(self._waiting_requests)
             if is_new_sender:  # a rush reaches all processes at once, and the first to join sees no other
                 await asyncio.sleep(_BURST_S)
-                self._senders = await self._join_senders()
+                self._claimed_share = await self._claim_share(self._waiting_requests)
 
 
 def retry_after_s(wait_s: float) -> int:

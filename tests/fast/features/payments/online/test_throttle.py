@@ -33,14 +33,14 @@ pytestmark = pytest.mark.extended
 DURATION_S = 120
 
 
-async def alone():
+async def alone(waiting_requests):
     return 1
 
 
 def senders_of(platform):
-    """Return the `join_senders` of a further process."""
+    """Return the `claim_share` of a further process."""
     foundation = platform.service.foundation
-    return partial(ProviderSenders(foundation.ports, foundation.signer).join, "acme")
+    return partial(ProviderSenders(foundation.ports, foundation.signer).claim_share, "acme")
 
 
 async def saturate(limit, endpoints, joins=(alone,), duration_s=DURATION_S):
@@ -122,6 +122,17 @@ async def test_processes_divide_the_limit_from_the_start_of_each_rush(processes)
             assert accepted.total() > 0.9 * RateLimit().total * 20
             assert min(accepted.values()) > 0.8 * max(accepted.values())
             await asyncio.sleep(120)
+
+
+@in_simulated_time
+async def test_shares_follow_the_backlogs():
+    async with simulated_platform() as platform:
+        first, second = senders_of(platform), senders_of(platform)
+        assert await first(9) == 1
+        assert await second(3) == 0.25
+        assert await first(9) == 0.75
+        assert await first(1) == 0.25
+        assert await second(3) == 0.75
 
 
 @in_simulated_time
