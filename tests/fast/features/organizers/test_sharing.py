@@ -20,7 +20,7 @@ from pypdfium2.raw import FPDF_PAGEOBJ_IMAGE
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.platform import EVENT, running_platform
-from tests.support.printing import pages_of
+from tests.support.printing import pages_of, text_of
 from tests.support.series.date_changes import create_rebookable_series
 from veltrix.domain import limits
 
@@ -124,6 +124,17 @@ async def test_the_qr_code_and_the_poster_hold_the_link_with_a_source(of_series)
             assert [code.text for code in zxingcpp.read_barcodes(image.convert("L"))] == [link]
         refused = await platform.organizer.get(f"/v1/events/{event}/qr-code?ref=ada@example.org")
         assert refused.json()["errors"][0]["field"] == "query:ref"
+
+
+@pytest.mark.parametrize("language", ["pl", "pt", "es"])
+async def test_a_poster_adds_no_hyphen_where_its_address_wraps(language):
+    slug = "koledy-i-pastoralki-choru-swietej-lucji-w-krakowie"
+    async with running_platform() as platform:
+        assert (await platform.organizer.put("/v1/branding", json={"languages": [language]})).is_success
+        event = await platform.open_event(slug=slug)
+        (poster,) = pages_of(await platform.organizer.get(f"/v1/events/{event}/qr-code?format=pdf"))
+        # PDFium reports a hyphen at the end of a line as U+0002.
+        assert slug in "".join(text_of(poster).replace("\x02", "-").split())
 
 
 async def test_a_poster_has_the_events_own_picture():

@@ -14,7 +14,9 @@
   part(data.when, 10mm, 18pt)
   part(data.venue, 10mm, 18pt)
 })
+// Polish and other languages repeat a hyphen after a line break, which would change the address.
+#let address = text(lang: "en", fitted(data.address, 106mm, 30mm, 20pt, weight: "bold"))
 #place(bottom + left, dx: 18mm, dy: -16mm, grid(
   columns: (62mm, 106mm), column-gutter: 6mm, align: horizon,
-  qr(data.people.first().code, 62mm), fitted(data.address, 106mm, 30mm, 20pt, weight: "bold"),
+  qr(data.people.first().code, 62mm), address,
 ))
