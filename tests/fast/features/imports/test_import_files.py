@@ -135,18 +135,26 @@ async def test_time_zone_stands_for_the_country_of_an_organization_without_setti
         assert last_line["file"]["encoding"]["samples"] == [name]
 
 
-@pytest.mark.parametrize("encoding", ["macintosh", "cp850"])
-async def test_wrong_guess_lists_the_right_encoding_which_can_be_chosen(encoding):
+@pytest.mark.parametrize(
+    ("encoding", "name"),
+    [
+        ("macintosh", "Jürgen Müller"),
+        ("cp850", "Jürgen Müller"),
+        ("mac-latin2", "Zdzisław Kościński"),
+        ("mac-cyrillic", "Іван Яремчук"),
+    ],
+)
+async def test_wrong_guess_lists_the_right_encoding_which_can_be_chosen(encoding, name):
     async with running_platform() as platform:
         event = await platform.open_event(**LARGE_EVENT)
-        content = guest_list(["Jürgen Müller"]).encode(encoding)
+        content = guest_list([name]).encode(encoding)
         _, last_line = await import_file(platform, event, content, query="?dry_run=true")
-        assert last_line["file"]["encoding"]["alternatives"][encoding] == ["Jürgen Müller"]
+        assert last_line["file"]["encoding"]["alternatives"][encoding] == [name]
         _, refusal = await import_file(platform, event, content, query="?encoding=rot13")
         assert "windows-1250" in str(refusal)
         _, last_line = await import_file(platform, event, content, query=f"?encoding={encoding}")
         assert last_line["file"]["encoding"]["name"] == encoding
-        assert [name for name, _, _ in await registered_people(platform, event)] == ["Jürgen Müller"]
+        assert [name for name, _, _ in await registered_people(platform, event)] == [name]
 
 
 @pytest.mark.parametrize("text", ["°,№,Row\r\n?20,xQzT", "1,€,?20,Ü,ÁÉÍ\r\n€,李\r\nØ,·,Ž,·", "a;b", ""])
