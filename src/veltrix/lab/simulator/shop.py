@@ -30,7 +30,7 @@ from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import Cluster
 from veltrix.lab.simulator.engines import RemoteAdapter
 from veltrix.lab.simulator.exchanges import BUYER, Exchange
-from veltrix.lab.simulator.network import Server
+from veltrix.lab.simulator.network import Network, Server
 from veltrix.lab.simulator.passes import PASS_HOLDERS_SHARE, PassHolders
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.lab.simulator.workload import ask_until_answered
@@ -82,6 +82,15 @@ _WORK_KINDS: Final = ("booking", "card_visit", "event_settlement", "reaction_bac
 """The kinds of records that workers pick up when they are due, apart from jobs, payments and invoices."""
 
 
+class _RemoteProvider(RemoteAdapter):
+    """A payment provider behind the network. What its adapter knows without a request stays local."""
+
+    def __init__(self, network: Network, server: Server, provider: SimulatedProvider) -> None:
+        super().__init__(network, server, provider)
+        self.traits = provider.traits
+        self.reported_rate_limit = provider.reported_rate_limit
+
+
 class Shop:
     """The payment provider, and the document store and journal that all hosts share.
 
@@ -104,9 +113,8 @@ class Shop:
         self.journal = cast(JournalStore, RemoteAdapter(network, servers["documents"], self.stored_journal))
         self.order_rows = cast(OrderRowStore, RemoteAdapter(network, servers["documents"], MemoryOrderRows()))
         self.members = cast(Members, RemoteAdapter(network, servers["documents"], MemoryMembers()))
-        provider = cast(FullPaymentProvider, RemoteAdapter(network, servers["provider"], self.provider))
-        provider.traits = self.provider.traits
-        self.providers = {"stripe": provider}
+        provider = _RemoteProvider(network, servers["provider"], self.provider)
+        self.providers = {"stripe": cast(FullPaymentProvider, provider)}
 
     async def has_journal_of(self, partition: int, facts: Sequence[NumberedFact]) -> bool:
         """Return whether the journal has caught up with the given facts of a partition."""
