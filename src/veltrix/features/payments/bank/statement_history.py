@@ -31,6 +31,7 @@ from veltrix.ports.system import Entropy
 _DIGEST_BYTES: Final = 3
 _INSERT_BATCH_SIZE: Final = 200
 _ANY_DAY: Final = "any"
+_ANY_SENDER: Final = "any"
 
 
 class SeenPayment(msgspec.Struct, omit_defaults=True):
@@ -98,28 +99,35 @@ class SimilarPayments:
     def __init__(self) -> None:
         # The index key is (amount, currency, day, match key). Each payment is listed under several keys:
         # - day: its own day, which is `()` if it is undated, and `_ANY_DAY`;
-        # - match key: each of its references, and the pair (sender, whether it has a reference).
+        # - match key: each of its references or else `_ANY_SENDER`, and the pair (sender, whether it has a
+        #   reference).
         self._index: dict[tuple[object, ...], dict[str, SeenPayment]] = defaultdict(dict)
 
     def add(self, key: str, payment: SeenPayment) -> None:
+        match_keys = [*(payment.references or [_ANY_SENDER]), (payment.sender, bool(payment.references))]
         for day in (day_comparison_key(payment.day), _ANY_DAY):
-            for match_key in (*payment.references, (payment.sender, bool(payment.references))):
+            for match_key in match_keys:
                 self._index[payment.amount_minor, payment.currency, day, match_key][key] = payment
 
-    def has_similar(self, payment: SeenPayment, same_file: Container[str]) -> bool:
+    def has_similar(
+        self, payment: SeenPayment, same_file: Container[str], *, any_sender: bool = False
+    ) -> bool:
         """Whether another file has a similar payment.
 
-        The keys in `same_file` are ignored, because two rows of one file are always two transfers.
+        The keys in `same_file` are ignored, because two rows of one file are always two transfers. With
+        `any_sender`, two payments without a reference need not have the same sender.
         """
         return any(
             key not in same_file and not payment.has_other_payer(other)
-            for key, other in self._candidates(payment)
+            for key, other in self._candidates(payment, any_sender)
         )
 
-    def _candidates(self, payment: SeenPayment) -> Iterator[tuple[str, SeenPayment]]:
+    def _candidates(self, payment: SeenPayment, any_sender: bool) -> Iterator[tuple[str, SeenPayment]]:
         # The sender's payments without a reference (False) always match. Those with a reference (True) match
         # by sender only if this payment has none.
         match_keys = [*(payment.references or [(payment.sender, True)]), (payment.sender, False)]
+        if any_sender and not payment.references:
+            match_keys.append(_ANY_SENDER)
         # A dated payment matches its own day and undated payments. An undated payment matches all days.
         days = (day_comparison_key(payment.day), ()) if payment.day else (_ANY_DAY,)
         for day in days:

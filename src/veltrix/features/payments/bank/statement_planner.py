@@ -303,8 +303,10 @@ def _flag_possible_duplicates(plans: Sequence[Plan], history: Mapping[str, Recor
             # A payment that appears in several files is checked only with the first.
             if plan.payment.files[0] == file_index
         ]
+        # A file that repeats one payment in another form may be a copy whose names were garbled or cut.
+        is_copy = any(similar.has_similar(plan.seen, plans_by_key) for plan in new_plans)
         for plan in new_plans:
-            plan.may_be_duplicate |= similar.has_similar(plan.seen, plans_by_key)
+            plan.may_be_duplicate |= similar.has_similar(plan.seen, plans_by_key, any_sender=is_copy)
         for plan in new_plans:
             similar.add(plan.payment.key, plan.seen)
 

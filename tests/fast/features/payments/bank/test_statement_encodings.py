@@ -57,3 +57,18 @@ async def test_only_the_new_row_is_recorded_although_headings_and_names_read_dif
         assert await results(importer, longer, "macintosh") == ["known", "known", "recorded"]
         assert await results(importer, longer) == ["known"] * 3
         assert await importer.paid(ada) == [1500]
+
+
+@pytest.mark.parametrize("saved_as", ["cp1252", "ascii"])
+async def test_copy_with_garbled_names_questions_also_the_payments_without_a_reference(saved_as):
+    async with running_platform() as platform:
+        ada = await order_by_transfer(platform, await platform.open_event(**TRANSFER_PAYMENT), "Ada")
+        importer = StatementImporter(platform)
+        file = STATEMENT.format("Žofie Růžičková")
+        file += f"2027-01-11;Jiří Dvořák;{ada['payment']['reference']};5,00;EUR\r\n"
+        assert await results(importer, file) == ["unmatched", "recorded"]
+        copy = (file + "2027-01-11;Eva;Tickets;30,00;EUR\r\n").encode("cp1250").decode(saved_as, "replace")
+        report = await importer.import_statement(copy, "?dry_run=true")
+        reasons = [payment["reason"] for payment in report["payments"]]
+        assert reasons[:2] == ["recorded_before"] * 2
+        assert reasons[2] != "recorded_before"
