@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, closing, suppress
 
 _STATEMENTS = (b"Q", b"E")
 """The types of PostgreSQL's messages Query and Execute."""
@@ -33,6 +33,7 @@ class CountingProxy:
             try:
                 yield self
             finally:
+                server.close()
                 for connection in connections:
                     connection.cancel()
                 await asyncio.gather(*connections, return_exceptions=True)
@@ -44,11 +45,13 @@ class CountingProxy:
         return await reader.read(65_536)
 
     async def _serve(self, reader, writer):
-        server_reader, server_writer = await asyncio.open_connection(*self.target.split(":"))
-        await asyncio.gather(
-            self._forward(self.read_request, reader, server_writer),
-            self._forward(self.read_response, server_reader, writer),
-        )
+        with closing(writer):
+            server_reader, server_writer = await asyncio.open_connection(*self.target.split(":"))
+            with closing(server_writer):
+                await asyncio.gather(
+                    self._forward(self.read_request, reader, server_writer),
+                    self._forward(self.read_response, server_reader, writer),
+                )
 
     async def _forward(self, read, reader, writer):
         try:

@@ -36,6 +36,7 @@ async def test_buyers_in_a_crowd_share_statements_and_kafka_requests(cluster, ka
         began_s = time.monotonic()
         report = await execute(Rush(BUYERS).options(registration.base_url, key, spool))
         duration_s = time.monotonic() - began_s
+        await cluster.close()  # the processes would reconnect while the proxies close
 
     assert not report.failures
     assert kafka.counts["produce"], "the clients have bypassed the proxy"
