@@ -49,6 +49,12 @@ INTENDED = [
         today=None,
     ),
     ExpectedChange(
+        "Uploads take the parameter `encoding`, and so refuse unknown ones.",
+        r"operations: (GET|POST) /v1/(bank-statements|events/\w+)/uploads(/\w+)?\?unknown=1 .*",
+        "status",
+        today=400,
+    ),
+    ExpectedChange(
         "Descriptions no longer name earlier releases.",
         _DESCRIPTION,
         r"body\.components\.schemas\.(AccessCodeOut|ConsentOut\.properties\.text|PaymentMode)\.description",
